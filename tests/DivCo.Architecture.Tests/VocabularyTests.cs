@@ -67,9 +67,11 @@ public sealed class VocabularyTests
             .Should()
             .NotDependOnAny(forbidden)
             .WithoutRequiringPositiveResults();
-        return rule.Evaluate(House.Compiled).Where(result => !result.Passed).Select(result => result.Description);
+        return rule.Evaluate(ProductAssemblies.Compiled)
+            .Where(result => !result.Passed)
+            .Select(result => result.Description);
     }
 
     private static IEnumerable<IType> TypesOf(string project) =>
-        Types().That().ResideInAssembly(Assembly.Load(project)).GetObjects(House.Compiled);
+        Types().That().ResideInAssembly(Assembly.Load(project)).GetObjects(ProductAssemblies.Compiled);
 }

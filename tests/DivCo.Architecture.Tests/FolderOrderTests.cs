@@ -3,12 +3,12 @@ using ArchUnitNET.Domain;
 namespace DivCo.Architecture.Tests;
 
 /// <summary>
-/// The order of each project's folders ("rooms"), listed from top to bottom. Code in a room may only
-/// use rooms on lower lines, not those on the same line or above. Subfolders belong to their room.
+/// The order of each project's folders, listed from top to bottom. Code in a folder may only
+/// use folders on lower lines, not those on the same line or above. Subfolders belong to their parent.
 /// </summary>
-public sealed class RoomOrderTests
+public sealed class FolderOrderTests
 {
-    private static readonly Dictionary<string, string[]> Rooms = new()
+    private static readonly Dictionary<string, string[]> Folders = new()
     {
         ["DivCo.Protocol"] = ["Rules", "Search", ""],
         ["DivCo.Collectives"] = ["", "Exchange", "Shards"],
@@ -28,38 +28,41 @@ public sealed class RoomOrderTests
     public void A_room_uses_only_rooms_below_it(string project)
     {
         var faults =
-            from type in House.Compiled.Types
-            let user = RoomOf(type, project)
+            from type in ProductAssemblies.Compiled.Types
+            let user = FolderOf(type, project)
             where user is not null
             from dependency in type.Dependencies
             where dependency.Target is not GenericParameter
-            let used = RoomOf(dependency.Target, project)
+            let used = FolderOf(dependency.Target, project)
             where used is not null && used != user && LineOf(project, used) <= LineOf(project, user)
             select $"{user}/{Name(type)} uses {used}/{Name(dependency.Target)}";
         var found = faults.Distinct().Order(StringComparer.Ordinal).ToList();
         Assert.True(found.Count == 0, string.Join(Environment.NewLine, found));
     }
 
-    private static string? RoomOf(IType type, string project)
+    private static string? FolderOf(IType type, string project)
     {
-        var place = type.Namespace?.FullName;
-        if (place is null || (place != project && !place.StartsWith(project + ".", StringComparison.Ordinal)))
+        var typeNamespace = type.Namespace?.FullName;
+        if (
+            typeNamespace is null
+            || (typeNamespace != project && !typeNamespace.StartsWith(project + ".", StringComparison.Ordinal))
+        )
         {
             return null;
         }
 
-        var room = place[project.Length..].TrimStart('.').Split('.')[0];
-        var isGenerated = project == "DivCo.Protocol" && (room is "V1" or "Exchange");
-        return isGenerated ? null : room;
+        var folder = typeNamespace[project.Length..].TrimStart('.').Split('.')[0];
+        var isGenerated = project == "DivCo.Protocol" && (folder is "V1" or "Exchange");
+        return isGenerated ? null : folder;
     }
 
-    private static int LineOf(string project, string room)
+    private static int LineOf(string project, string folder)
     {
-        var line = Array.FindIndex(Rooms[project], rooms => rooms.Split(' ').Contains(room));
+        var line = Array.FindIndex(Folders[project], folders => folders.Split(' ').Contains(folder));
         return line >= 0
             ? line
             : throw new InvalidOperationException(
-                $"{project} has a room '{room}' that isn't in {nameof(RoomOrderTests)}; add it there"
+                $"{project} has a room '{folder}' that isn't in {nameof(FolderOrderTests)}; add it there"
             );
     }
 

@@ -4,7 +4,7 @@ using Assembly = System.Reflection.Assembly;
 namespace DivCo.Architecture.Tests;
 
 /// <summary>All compiled projects of the product. All tests share them, because loading takes most of the tests' time.</summary>
-internal static class House
+internal static class ProductAssemblies
 {
     public static readonly ArchUnitNET.Domain.Architecture Compiled = new ArchLoader()
         .LoadAssemblies(
