@@ -83,7 +83,9 @@ internal static class AllReduceBench
         JsonObject Compared(JsonObject measured, IReadOnlyList<double> seconds, string by)
         {
             measured["by"] = by;
-            measured["allreduce_to_this"] = Spread.Rounded(Spread.Of(seconds).Median / Spread.Of(reduced).Median);
+            measured["allreduce_to_this"] = Spread.Rounded(
+                Spread.Compute(seconds).Median / Spread.Compute(reduced).Median
+            );
             return measured;
         }
     }

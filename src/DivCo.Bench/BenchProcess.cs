@@ -10,7 +10,7 @@ namespace DivCo.Bench;
 /// </summary>
 internal sealed class BenchProcess : IDisposable
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(10);
 
     private readonly string _name;
     private readonly Process _process;
@@ -59,19 +59,19 @@ internal sealed class BenchProcess : IDisposable
     {
         try
         {
-            var line = await _process.StandardOutput.ReadLineAsync(cancel).AsTask().WaitAsync(_patience, cancel);
+            var line = await _process.StandardOutput.ReadLineAsync(cancel).AsTask().WaitAsync(_timeout, cancel);
             return line is not null
                 ? JsonDocument.Parse(line).RootElement
                 : throw new CommandException(
                     ExitCode.Failed,
-                    $"{_name} ended: {(await _errors.WaitAsync(_patience, cancel)).Trim()}"
+                    $"{_name} ended: {(await _errors.WaitAsync(_timeout, cancel)).Trim()}"
                 );
         }
         catch (TimeoutException)
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"{_name} didn't answer within {_patience.TotalMinutes} minutes"
+                $"{_name} didn't answer within {_timeout.TotalMinutes} minutes"
             );
         }
         catch (JsonException e)

@@ -8,7 +8,7 @@ namespace DivCo.Bench;
 /// <summary>Prints the results of a benchmark as JSON: on one line with <c>--output json</c>, otherwise indented.</summary>
 internal sealed class BenchReport(string bench)
 {
-    private static readonly JsonSerializerOptions _people = new() { WriteIndented = true };
+    private static readonly JsonSerializerOptions _indented = new() { WriteIndented = true };
 
     private readonly double _loadBefore = Load();
 
@@ -28,7 +28,7 @@ internal sealed class BenchReport(string bench)
                 ["load_after"] = Load(),
             }
         );
-        terminal.Out.WriteLine(figures.ToJsonString(terminal.Json ? null : _people));
+        terminal.Out.WriteLine(figures.ToJsonString(terminal.Json ? null : _indented));
     }
 
     /// <summary>Returns the load average of the last minute.</summary>

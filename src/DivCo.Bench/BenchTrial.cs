@@ -31,7 +31,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
     {
         try
         {
-            return Of(JsonParser.Default.Parse<SweepSpec>(File.ReadAllText(path)));
+            return Create(JsonParser.Default.Parse<SweepSpec>(File.ReadAllText(path)));
         }
         catch (Exception e) when (e is InvalidProtocolBufferException or InvalidJsonException)
         {
@@ -40,7 +40,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
     }
 
     /// <exception cref="CommandException">The data set can't be opened, or the trial can't train on it.</exception>
-    public static BenchTrial Of(SweepSpec spec)
+    public static BenchTrial Create(SweepSpec spec)
     {
         try
         {

@@ -32,7 +32,7 @@ internal static class CheckpointBench
         }
 
         var report = new BenchReport("checkpoint");
-        var trial = BenchTrial.Of(spec);
+        var trial = BenchTrial.Create(spec);
         var device = BenchTrial.PlaceOn(arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All);
         using var folder = new BenchFolder();
         List<double> waits = [],

@@ -58,7 +58,7 @@ internal sealed class Comparison(
         }
 
         var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
-        var machine = await LocalMachine.DevicesAsync(
+        var machine = await LocalMachine.ResolveDevicesAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
             executable,
             terminal,

@@ -9,7 +9,7 @@ namespace DivCo.Bench;
 internal readonly record struct Spread(double Median, double P10, double P90, int Count)
 {
     /// <exception cref="ArgumentException"><paramref name="measured"/> is empty.</exception>
-    public static Spread Of(IEnumerable<double> measured)
+    public static Spread Compute(IEnumerable<double> measured)
     {
         double[] sorted = [.. measured.Order()];
         return sorted.Length == 0
@@ -17,7 +17,7 @@ internal readonly record struct Spread(double Median, double P10, double P90, in
             : new Spread(At(sorted, 0.5), At(sorted, 0.1), At(sorted, 0.9), sorted.Length);
     }
 
-    public static JsonObject Json(IEnumerable<double> measured) => Of(measured).ToJson();
+    public static JsonObject Json(IEnumerable<double> measured) => Compute(measured).ToJson();
 
     public JsonObject ToJson() =>
         new()

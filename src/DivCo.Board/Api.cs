@@ -15,7 +15,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
 
     private const int PageSize = 1000,
         MaxPages = 100;
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     /// <summary>Creates the API for a request. ASP.NET calls this method for endpoints that have an <see cref="Api"/> as parameter.</summary>
     public static ValueTask<Api?> BindAsync(HttpContext call) =>
@@ -26,7 +26,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
             )
         );
 
-    public async Task<IReadOnlyList<Sweep>> Sweeps()
+    public async Task<IReadOnlyList<Sweep>> ListSweeps()
     {
         List<Sweep> sweeps = [];
         var request = new ListSweepsRequest { PageSize = PageSize };
@@ -46,7 +46,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     }
 
     /// <summary>Returns a sweep without its trials.</summary>
-    public async Task<Sweep> Sweep(string id)
+    public async Task<Sweep> GetSweep(string id)
     {
         var sweep = await SweepCalls.GetAsync(new GetSweepRequest { Id = id, WithoutTrials = true }, WithDeadline());
         sweep.Status.Trials.Clear();
@@ -54,7 +54,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     }
 
     /// <summary>Returns the best trials, best first. Trials without a rank, such as failed ones, are left out.</summary>
-    public async Task<IReadOnlyList<Trial>> Best(string sweep, int count) =>
+    public async Task<IReadOnlyList<Trial>> GetBestTrials(string sweep, int count) =>
         [
             .. (
                 await SweepCalls.ListTrialsAsync(
@@ -74,7 +74,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     /// problem.
     /// </summary>
     /// <param name="best">The sweep's best trials.</param>
-    public async Task<IReadOnlyList<Trial>> FindTroubled(Sweep sweep, IReadOnlyList<Trial> best)
+    public async Task<IReadOnlyList<Trial>> FindProblemTrials(Sweep sweep, IReadOnlyList<Trial> best)
     {
         var request = new ListTrialsRequest { SweepId = sweep.Id, PageSize = PageSize };
         if (sweep.Status.State == State.Failed)
@@ -96,7 +96,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     /// </summary>
     /// <param name="after">The revision that the page already has. 0 for all trials.</param>
     /// <returns>The trials, and the revision to pass to the next call.</returns>
-    public async Task<(IReadOnlyList<Trial> Trials, ulong Revision)> Trials(Sweep sweep, ulong after)
+    public async Task<(IReadOnlyList<Trial> Trials, ulong Revision)> GetChangedTrials(Sweep sweep, ulong after)
     {
         List<Trial> trials = [];
         var request = new ListTrialsRequest
@@ -118,14 +118,14 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         return (trials, revision);
     }
 
-    public async Task<Trial> Trial(string id) =>
+    public async Task<Trial> GetTrial(string id) =>
         await SweepCalls.GetTrialAsync(new GetTrialRequest { Id = id }, WithDeadline());
 
     /// <summary>
     /// Returns a trial's reports after a step, sorted by step. There may be two reports of the same step, because the metrics of a checkpoint arrive
     /// later than its losses. This method merges them.
     /// </summary>
-    public async Task<IReadOnlyList<MetricsReport>> History(string trial, int afterStep = 0)
+    public async Task<IReadOnlyList<MetricsReport>> GetHistory(string trial, int afterStep = 0)
     {
         using var call = SweepCalls.History(
             new HistoryRequest { TrialId = trial, AfterStep = afterStep },
@@ -143,14 +143,14 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         return [.. reports.Values];
     }
 
-    public async Task<IReadOnlyList<Checkpoint>> Checkpoints(string trial) =>
+    public async Task<IReadOnlyList<Checkpoint>> ListCheckpoints(string trial) =>
         (await CheckpointCalls.ListAsync(new ListCheckpointsRequest { TrialId = trial }, WithDeadline())).Checkpoints;
 
-    public async Task<IReadOnlyList<Sample>> Samples(string trial) =>
+    public async Task<IReadOnlyList<Sample>> ListSamples(string trial) =>
         (await CheckpointCalls.ListSamplesAsync(new ListSamplesRequest { TrialId = trial }, WithDeadline())).Samples;
 
     /// <param name="name">Name of the picture. Empty for the latest picture.</param>
-    public AsyncServerStreamingCall<FileChunk> Sample(string trial, string name, bool isSmall) =>
+    public AsyncServerStreamingCall<FileChunk> DownloadSample(string trial, string name, bool isSmall) =>
         CheckpointCalls.DownloadSample(
             new DownloadSampleRequest
             {
@@ -165,7 +165,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     /// Downloads a checkpoint. There is no deadline, because checkpoints can be large and connections slow. If the browser cancels its
     /// request, the download ends too.
     /// </summary>
-    public AsyncServerStreamingCall<FileChunk> Checkpoint(string trial, string name) =>
+    public AsyncServerStreamingCall<FileChunk> DownloadCheckpoint(string trial, string name) =>
         CheckpointCalls.Download(
             new DownloadCheckpointRequest { TrialId = trial, Name = name },
             new CallOptions(cancellationToken: aborted)
@@ -216,7 +216,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         }
     }
 
-    public async Task<IReadOnlyList<Device>> Devices() =>
+    public async Task<IReadOnlyList<Device>> ListDevices() =>
         (await ClusterCalls.ListDevicesAsync(new ListDevicesRequest(), WithDeadline())).Devices;
 
     // Don't create these clients in the constructor. It runs before Routes.Guard has identified the user, and before Guard can turn exceptions into pages.
@@ -227,5 +227,5 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     private ClusterService.ClusterServiceClient ClusterCalls => new(calls());
 
     private CallOptions WithDeadline() =>
-        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _patience, cancellationToken: aborted);
+        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _timeout, cancellationToken: aborted);
 }

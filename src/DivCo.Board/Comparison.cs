@@ -44,7 +44,7 @@ internal static class Comparison
                 {
                     trial = id,
                     points = CompressedJson
-                        .Downsample(await cluster.History(id), MaxReports)
+                        .Downsample(await cluster.GetHistory(id), MaxReports)
                         .Select(report => new { step = report.Step, metrics = CompressedJson.Round(report.Metrics) }),
                 })
         );
@@ -55,9 +55,9 @@ internal static class Comparison
         await Task.WhenAll(
             Ids(trials)
                 .Select(async id => new ComparedTrial(
-                    await cluster.Sweep(TrialId.Parse(id).Sweep),
-                    await cluster.Trial(id),
-                    [.. (await cluster.Samples(id)).Select(sample => sample.Name)]
+                    await cluster.GetSweep(TrialId.Parse(id).Sweep),
+                    await cluster.GetTrial(id),
+                    [.. (await cluster.ListSamples(id)).Select(sample => sample.Name)]
                 ))
         );
 
@@ -95,7 +95,7 @@ internal static class Comparison
         Collect("", spec.RootElement);
         foreach (var (path, value) in trial.Trial.Parameters)
         {
-            settings[path] = isExact ? Words.Exact(value) : Words.Setting(value);
+            settings[path] = isExact ? DisplayText.Exact(value) : DisplayText.Setting(value);
         }
 
         return settings;
@@ -105,7 +105,7 @@ internal static class Comparison
             if (element.ValueKind != JsonValueKind.Object)
             {
                 var isRounded = element.ValueKind == JsonValueKind.Number && !isExact;
-                settings[path] = isRounded ? Words.Number(element.GetDouble()) : element.ToString();
+                settings[path] = isRounded ? DisplayText.Number(element.GetDouble()) : element.ToString();
                 return;
             }
 

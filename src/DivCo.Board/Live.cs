@@ -25,27 +25,27 @@ internal static class Live
     /// <summary>
     /// Time limit for the last update of an open page when the server shuts down. The update can take long, because the machine may still be training.
     /// </summary>
-    private static readonly TimeSpan _lastLook = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _lastPollTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>Event that makes the browser reload the page, because the user was logged out or the page's table needs a new column.</summary>
     public static SseItem<string> Reload { get; } = new("", "left");
 
     /// <summary>Queries the cluster once a second and sends what has changed.</summary>
-    public static IResult Stream(HttpContext call, Func<Task<IEnumerable<SseItem<string>>>> look)
+    public static IResult Stream(HttpContext call, Func<Task<IEnumerable<SseItem<string>>>> poll)
     {
         call.Response.Headers["X-Accel-Buffering"] = "no"; // Tells nginx not to buffer the events.
-        return TypedResults.ServerSentEvents(News(call, look, call.RequestAborted));
+        return TypedResults.ServerSentEvents(StreamUpdates(call, poll, call.RequestAborted));
     }
 
-    public static async Task<SseItem<string>> Part<T>(HttpContext call, string place, object parameters)
+    public static async Task<SseItem<string>> RenderPart<T>(HttpContext call, string place, object parameters)
         where T : IComponent => Data("html", new { place, html = await Html.Render<T>(call, parameters) });
 
     public static SseItem<string> Data(string name, object data) =>
         new(JsonSerializer.Serialize(data, JsonSerializerOptions.Web), name);
 
-    private static async IAsyncEnumerable<SseItem<string>> News(
+    private static async IAsyncEnumerable<SseItem<string>> StreamUpdates(
         HttpContext call,
-        Func<Task<IEnumerable<SseItem<string>>>> look,
+        Func<Task<IEnumerable<SseItem<string>>>> poll,
         [EnumeratorCancellation] CancellationToken aborted
     )
     {
@@ -56,8 +56,8 @@ internal static class Live
         var last = time.GetTimestamp();
         for (IReadOnlyList<SseItem<string>>? before = null; !either.IsCancellationRequested; )
         {
-            var news = await Look(call, look);
-            foreach (var item in news.Where(item => before?.Contains(item) != true))
+            var updates = await Poll(call, poll);
+            foreach (var item in updates.Where(item => before?.Contains(item) != true))
             {
                 last = time.GetTimestamp();
                 yield return item;
@@ -70,14 +70,14 @@ internal static class Live
                 yield return new("", "alive");
             }
 
-            before = news;
+            before = updates;
             await Task.Delay(_period, time, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         if (!aborted.IsCancellationRequested)
         {
             // Send a last update, because 'divco run' shuts its server down right after the sweep has ended. The page then shows how it ended.
-            foreach (var item in await LookBeforeShutdown(call, look))
+            foreach (var item in await PollBeforeShutdown(call, poll))
             {
                 yield return item;
             }
@@ -87,14 +87,14 @@ internal static class Live
     }
 
     /// <summary>Returns the last update of a page before the server shuts down. Empty if the cluster no longer answers.</summary>
-    private static async Task<IEnumerable<SseItem<string>>> LookBeforeShutdown(
+    private static async Task<IEnumerable<SseItem<string>>> PollBeforeShutdown(
         HttpContext call,
-        Func<Task<IEnumerable<SseItem<string>>>> look
+        Func<Task<IEnumerable<SseItem<string>>>> poll
     )
     {
         try
         {
-            return (await Look(call, look).WaitAsync(_lastLook)).Where(item => item.EventType != "trouble");
+            return (await Poll(call, poll).WaitAsync(_lastPollTimeout)).Where(item => item.EventType != "trouble");
         }
         catch (TimeoutException)
         {
@@ -102,15 +102,15 @@ internal static class Live
         }
     }
 
-    private static async Task<IReadOnlyList<SseItem<string>>> Look(
+    private static async Task<IReadOnlyList<SseItem<string>>> Poll(
         HttpContext call,
-        Func<Task<IEnumerable<SseItem<string>>>> look
+        Func<Task<IEnumerable<SseItem<string>>>> poll
     )
     {
         try
         {
             await Login.Identify(call);
-            return [.. await look()];
+            return [.. await poll()];
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
         {

@@ -74,7 +74,7 @@ public static class Login
             call.Items[_token] = token;
             try
             {
-                await (await Api.BindAsync(call))!.Devices();
+                await (await Api.BindAsync(call))!.ListDevices();
                 return token.Length <= MaxToken
                     ? await StartSession(call, token, to)
                     : await ShowLoginPage(call, $"A token has at most {MaxToken} characters.", to);
@@ -87,7 +87,7 @@ public static class Login
         // Programs such as divco call this to get a login address, which they can print without revealing the token.
         board.MapPost("login/address", async (HttpContext call, Api cluster) =>
         {
-            await cluster.Devices();
+            await cluster.ListDevices();
             return HeaderOf(call.Request) is { } token
                 ? Results.Text(await SessionsOf(call).AddressFor(token))
                 : Results.Unauthorized();

@@ -31,19 +31,19 @@ public static class Routes
         var board = routes.MapGroup("").WithMetadata(api, sessions, new ShownFolder(folder)).AddEndpointFilter(Guard);
         board.MapLogin();
         board.MapGet("", async (HttpContext call, Api cluster) =>
-            await Html.Page<SweepsPage>(call, new { Sweeps = await cluster.Sweeps(), Now })
+            await Html.Page<SweepsPage>(call, new { Sweeps = await cluster.ListSweeps(), Now })
         );
         board.MapGet("live", (HttpContext call, Api cluster) =>
             Live.Stream(call, async () =>
-                [await Live.Part<SweepList>(call, "sweeps", new { Sweeps = await cluster.Sweeps(), Now })]
+                [await Live.RenderPart<SweepList>(call, "sweeps", new { Sweeps = await cluster.ListSweeps(), Now })]
             )
         );
         board.MapGet("devices", async (HttpContext call, Api cluster) =>
-            await Html.Page<DevicesPage>(call, new { Devices = await cluster.Devices() })
+            await Html.Page<DevicesPage>(call, new { Devices = await cluster.ListDevices() })
         );
         board.MapGet("devices/live", (HttpContext call, Api cluster) =>
             Live.Stream(call, async () =>
-                [await Live.Part<DeviceList>(call, "devices", new { Devices = await cluster.Devices() })]
+                [await Live.RenderPart<DeviceList>(call, "devices", new { Devices = await cluster.ListDevices() })]
             )
         );
         board.MapGet("compare", Comparison.Page);
@@ -58,8 +58,8 @@ public static class Routes
         sweep.MapGet("curves", SweepEndpoints.Curves);
         sweep.MapPost("extend", SweepEndpoints.Extend);
         sweep.MapPost("add", SweepEndpoints.Add);
-        sweep.MapPost("stop", (Api cluster, string id) => Act(cluster.Stop, id));
-        sweep.MapPost("resume", (Api cluster, string id) => Act(cluster.Resume, id));
+        sweep.MapPost("stop", (Api cluster, string id) => RunAction(cluster.Stop, id));
+        sweep.MapPost("resume", (Api cluster, string id) => RunAction(cluster.Resume, id));
 
         var trial = sweep.MapGroup("{trial:int}");
         trial.MapGet("", TrialEndpoints.Page);
@@ -68,14 +68,14 @@ public static class Routes
         trial.MapGet("samples/{step}", TrialEndpoints.Sample);
         trial.MapGet("checkpoints/{name}.zip", TrialEndpoints.Checkpoint);
         trial.MapGet("log", TrialEndpoints.Log);
-        trial.MapPost("stop", (Api cluster, string id, int trial) => Act(cluster.Stop, $"{id}/{trial}"));
-        trial.MapPost("resume", (Api cluster, string id, int trial) => Act(cluster.Resume, $"{id}/{trial}"));
+        trial.MapPost("stop", (Api cluster, string id, int trial) => RunAction(cluster.Stop, $"{id}/{trial}"));
+        trial.MapPost("resume", (Api cluster, string id, int trial) => RunAction(cluster.Resume, $"{id}/{trial}"));
     }
 
     internal static DateTimeOffset Now => TimeProvider.System.GetUtcNow();
 
     /// <summary>Changes a sweep or trial, then sends the browser back to its page.</summary>
-    internal static async Task<IResult> Act(Func<string, Task> action, string id)
+    internal static async Task<IResult> RunAction(Func<string, Task> action, string id)
     {
         await action(id);
         return Results.Redirect($"../{id.Split('/')[^1]}");

@@ -13,15 +13,15 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Page(HttpContext call, Api cluster, string id)
     {
-        var sweep = await cluster.Sweep(id);
-        var best = await cluster.Best(id, Cards);
+        var sweep = await cluster.GetSweep(id);
+        var best = await cluster.GetBestTrials(id, Cards);
         return await Html.Page<SweepPage>(
             call,
             new
             {
                 Sweep = sweep,
                 Best = best,
-                Troubled = await cluster.FindTroubled(sweep, best),
+                Troubled = await cluster.FindProblemTrials(sweep, best),
                 Routes.Now,
                 MayAct = await cluster.MayChange(sweep),
             }
@@ -34,33 +34,33 @@ internal static class SweepEndpoints
     public static IResult Updates(HttpContext call, Api cluster, string id, ulong after, string metrics)
     {
         var (seen, best, mayAct) = (0UL, (IReadOnlyList<Trial>)[], (bool?)null);
-        IReadOnlyList<Trial> troubled = [];
+        IReadOnlyList<Trial> problemTrials = [];
         return Live.Stream(call, async () =>
         {
-            var sweep = await cluster.Sweep(id);
+            var sweep = await cluster.GetSweep(id);
             mayAct ??= await cluster.MayChange(sweep);
             IReadOnlyList<Trial> changed = [];
             if (sweep.Status.Revision != seen)
             {
-                best = await cluster.Best(id, Cards);
-                troubled = await cluster.FindTroubled(sweep, best);
+                best = await cluster.GetBestTrials(id, Cards);
+                problemTrials = await cluster.FindProblemTrials(sweep, best);
                 // If the sweep's records were lost and restored, its revisions start again at a small number. Then send all trials.
                 after = sweep.Status.Revision < after ? 0 : after;
 
                 // In sweeps with 'confirm' or several metrics, a result can also change the ranks of other trials, so send all trials.
                 var isReordered = sweep.Spec.Confirm is not null || sweep.Spec.Metrics.Count > 0;
-                (changed, after) = await cluster.Trials(sweep, isReordered ? 0 : after);
+                (changed, after) = await cluster.GetChangedTrials(sweep, isReordered ? 0 : after);
                 seen = sweep.Status.Revision;
             }
 
-            var facts = await Live.Part<SweepFacts>(
+            var facts = await Live.RenderPart<SweepFacts>(
                 call,
                 "facts",
                 new
                 {
                     Sweep = sweep,
                     Best = best,
-                    Troubled = troubled,
+                    Troubled = problemTrials,
                     Routes.Now,
                     MayAct = mayAct,
                 }
@@ -79,8 +79,8 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
     {
-        var more = Whole((await call.Request.ReadFormAsync(call.RequestAborted))["--trials"], "--trials");
-        return await Routes.Act(sweep => cluster.Extend(sweep, more), id);
+        var more = ParseInteger((await call.Request.ReadFormAsync(call.RequestAborted))["--trials"], "--trials");
+        return await Routes.RunAction(sweep => cluster.Extend(sweep, more), id);
     }
 
     /// <summary>Adds a trial with the values from the form. The search chooses the settings that the user left empty.</summary>
@@ -90,8 +90,8 @@ internal static class SweepEndpoints
         var given = (await call.Request.ReadFormAsync(call.RequestAborted))
             .Where(field => !string.IsNullOrWhiteSpace(field.Value))
             .ToDictionary(field => field.Key, field => $"{field.Value}".Trim());
-        var seeds = given.Remove(Seeds, out var count) ? Whole(count, Seeds) : 1;
-        return await Routes.Act(
+        var seeds = given.Remove(Seeds, out var count) ? ParseInteger(count, Seeds) : 1;
+        return await Routes.RunAction(
             sweep =>
                 cluster.Add(
                     sweep,
@@ -105,8 +105,8 @@ internal static class SweepEndpoints
     /// <summary>Returns the data of all trials, for the table and the charts.</summary>
     public static async Task<IResult> Trials(HttpContext call, Api cluster, string id)
     {
-        var sweep = await cluster.Sweep(id);
-        var (trials, revision) = await cluster.Trials(sweep, after: 0);
+        var sweep = await cluster.GetSweep(id);
+        var (trials, revision) = await cluster.GetChangedTrials(sweep, after: 0);
         return CompressedJson.Send(
             call,
             new TrialColumns(sweep, trials.SelectMany(trial => trial.Metrics.Keys), Routes.Now).Columns(
@@ -118,10 +118,10 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Csv(Api cluster, string id)
     {
-        var sweep = await cluster.Sweep(id);
-        var (trials, _) = await cluster.Trials(sweep, after: 0);
+        var sweep = await cluster.GetSweep(id);
+        var (trials, _) = await cluster.GetChangedTrials(sweep, after: 0);
         var rows = trials
-            .OrderBy(Words.Index)
+            .OrderBy(DisplayText.Index)
             .Select(trial => TrialCsv.Row(sweep, trial, TrialCsv.Searched(sweep, trial)));
         return TrialCsv.Send(rows, $"{id}-trials.csv");
     }
@@ -132,7 +132,7 @@ internal static class SweepEndpoints
     {
         const int MaxCurves = 24,
             MaxPoints = 200;
-        var metric = (await cluster.Sweep(id)).Spec.Metric.Name;
+        var metric = (await cluster.GetSweep(id)).Spec.Metric.Name;
         var curves = await Task.WhenAll(
             trials
                 .Split(',')
@@ -140,7 +140,7 @@ internal static class SweepEndpoints
                 .Take(MaxCurves)
                 .Select(async trial =>
                 {
-                    var reports = await cluster.History($"{id}/{trial}");
+                    var reports = await cluster.GetHistory($"{id}/{trial}");
                     var points = reports
                         .Where(report => report.Metrics.TryGetValue(metric, out var value) && double.IsFinite(value))
                         .Select(report => new[] { report.Step, CompressedJson.Round(report.Metrics[metric])!.Value })
@@ -151,7 +151,7 @@ internal static class SweepEndpoints
         return CompressedJson.Send(call, curves.ToDictionary(curve => curve.Trial, curve => curve.Points));
     }
 
-    private static int Whole(string? text, string field) =>
+    private static int ParseInteger(string? text, string field) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number > 0
             ? number
             : throw new RpcException(

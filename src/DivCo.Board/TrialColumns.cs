@@ -9,7 +9,7 @@ namespace DivCo.Board;
 /// </summary>
 internal sealed class TrialColumns
 {
-    private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(Words.State)];
+    private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(DisplayText.State)];
 
     private readonly SweepSpec _spec;
     private readonly string[] _parameters,
@@ -20,14 +20,14 @@ internal sealed class TrialColumns
     public TrialColumns(Sweep sweep, IEnumerable<string> metrics, DateTimeOffset now)
     {
         _spec = sweep.Spec;
-        _parameters = [.. Words.Searched(sweep)];
+        _parameters = [.. DisplayText.Searched(sweep)];
         _metrics = [.. metrics.Where(name => name != _spec.Metric.Name).Distinct().Order(StringComparer.Ordinal)];
         _now = now;
     }
 
     public object Columns(IReadOnlyList<Trial> trials, ulong revision)
     {
-        var rows = trials.OrderBy(Words.Index).Select(Row).ToList();
+        var rows = trials.OrderBy(DisplayText.Index).Select(Row).ToList();
         // The page needs the column 'rank', because only the cluster can rank the trials.
         string[] names =
         [
@@ -49,7 +49,7 @@ internal sealed class TrialColumns
             steps = _spec.Trial.Steps,
             metrics = _metrics,
             names,
-            hints = names.Select(Words.Hint),
+            hints = names.Select(DisplayText.Hint),
             parameters = _parameters.Select(name => Axis(name, _spec.Parameters[name])),
             columns = names.Select((_, column) => rows.Select(row => row[column])),
         };
@@ -60,7 +60,7 @@ internal sealed class TrialColumns
 
     public object?[] Row(Trial trial) =>
         [
-            Words.Index(trial),
+            DisplayText.Index(trial),
             (int)trial.State,
             CompressedJson.Round(trial.HasValue ? trial.Value : null),
             .. _parameters.Select(name =>
@@ -73,7 +73,7 @@ internal sealed class TrialColumns
             .. _metrics.Select(name =>
                 (object?)CompressedJson.Round(trial.Metrics.TryGetValue(name, out var value) ? value : null)
             ),
-            Reasons.WithoutDevice(Words.Why(trial)) is { Length: > 0 } why ? why : null,
+            Reasons.WithoutDevice(DisplayText.Why(trial)) is { Length: > 0 } why ? why : null,
             trial.HasRank ? trial.Rank : null,
         ];
 
@@ -88,7 +88,7 @@ internal sealed class TrialColumns
         return new
         {
             name,
-            words = IsWords(parameter) ? parameter.Values.Select(value => Words.Setting(value)) : null,
+            words = IsWords(parameter) ? parameter.Values.Select(value => DisplayText.Setting(value)) : null,
             min,
             max,
             log = min > 0
@@ -108,6 +108,6 @@ internal sealed class TrialColumns
         {
             null or Value.KindOneofCase.None or Value.KindOneofCase.NullValue => null,
             Value.KindOneofCase.NumberValue when !isWord => CompressedJson.Round(value.NumberValue),
-            _ => Words.Setting(value),
+            _ => DisplayText.Setting(value),
         };
 }

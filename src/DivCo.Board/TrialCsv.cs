@@ -24,19 +24,19 @@ internal static class TrialCsv
         return
         [
             new("trial", trial.Id),
-            new("state", Words.State(trial.State)),
+            new("state", DisplayText.State(trial.State)),
             new("rank", trial.HasRank ? Text(trial.Rank) : ""),
             new("step", Text(trial.Step)),
             .. settings,
             .. metrics.Select(metric => KeyValuePair.Create(metric.Key, Text(metric.Value))),
-            new("why", Words.Why(trial)),
+            new("why", DisplayText.Why(trial)),
         ];
     }
 
     public static IEnumerable<KeyValuePair<string, string>> Searched(Sweep sweep, Trial trial) =>
-        Words
+        DisplayText
             .Searched(sweep)
-            .Select(name => KeyValuePair.Create(name, Words.Exact(trial.Parameters.GetValueOrDefault(name))));
+            .Select(name => KeyValuePair.Create(name, DisplayText.Exact(trial.Parameters.GetValueOrDefault(name))));
 
     public static IResult Send(IEnumerable<IReadOnlyList<KeyValuePair<string, string>>> rows, string name) =>
         Results.File(Encoding.UTF8.GetBytes(Write([.. rows])), "text/csv; charset=utf-8", name);

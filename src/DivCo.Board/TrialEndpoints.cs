@@ -15,15 +15,15 @@ internal static class TrialEndpoints
 
     public static async Task<IResult> Page(HttpContext call, Api cluster, string id, int trial)
     {
-        var sweep = await cluster.Sweep(id);
+        var sweep = await cluster.GetSweep(id);
         return await Html.Page<TrialPage>(
             call,
             new
             {
                 Sweep = sweep,
-                Trial = await cluster.Trial($"{id}/{trial}"),
+                Trial = await cluster.GetTrial($"{id}/{trial}"),
                 Steps = await Steps(cluster, $"{id}/{trial}"),
-                Checkpoints = await cluster.Checkpoints($"{id}/{trial}"),
+                Checkpoints = await cluster.ListCheckpoints($"{id}/{trial}"),
                 Routes.Now,
                 MayAct = await cluster.MayChange(sweep),
             }
@@ -38,10 +38,10 @@ internal static class TrialEndpoints
         List<SseItem<string>> parts = [];
         return Live.Stream(call, async () =>
         {
-            sweep ??= await cluster.Sweep(id);
+            sweep ??= await cluster.GetSweep(id);
             mayAct ??= await cluster.MayChange(sweep);
-            var now = await cluster.Trial(name);
-            var facts = await Live.Part<TrialFacts>(
+            var now = await cluster.GetTrial(name);
+            var facts = await Live.RenderPart<TrialFacts>(
                 call,
                 "facts",
                 new
@@ -57,14 +57,14 @@ internal static class TrialEndpoints
                 return [facts, .. parts];
             }
 
-            var reports = await cluster.History(name, after);
+            var reports = await cluster.GetHistory(name, after);
             parts =
             [
-                await Live.Part<TrialEvents>(call, "events", new { Trial = now }),
-                await Live.Part<TrialCheckpoints>(
+                await Live.RenderPart<TrialEvents>(call, "events", new { Trial = now }),
+                await Live.RenderPart<TrialCheckpoints>(
                     call,
                     "checkpoints",
-                    new { Sweep = sweep, Checkpoints = await cluster.Checkpoints(name) }
+                    new { Sweep = sweep, Checkpoints = await cluster.ListCheckpoints(name) }
                 ),
                 Live.Data("samples", await Steps(cluster, name)),
                 Live.Data("history", History(reports, now)),
@@ -80,7 +80,7 @@ internal static class TrialEndpoints
     public static async Task<IResult> History(HttpContext call, Api cluster, string id, int trial) =>
         CompressedJson.Send(
             call,
-            History(await cluster.History($"{id}/{trial}"), await cluster.Trial($"{id}/{trial}"))
+            History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrial($"{id}/{trial}"))
         );
 
     /// <param name="step">Step of the picture, or <c>last</c>. If this step has no picture, returns the previous picture.</param>
@@ -97,11 +97,11 @@ internal static class TrialEndpoints
         var name = "";
         if (int.TryParse(step, out var wanted))
         {
-            var samples = await cluster.Samples($"{id}/{trial}");
+            var samples = await cluster.ListSamples($"{id}/{trial}");
             name = (samples.LastOrDefault(sample => StepOf(sample) <= wanted) ?? samples.FirstOrDefault())?.Name ?? "";
         }
 
-        using var file = cluster.Sample($"{id}/{trial}", name, small);
+        using var file = cluster.DownloadSample($"{id}/{trial}", name, small);
         await foreach (var chunk in file.ResponseStream.ReadAllAsync(call.RequestAborted))
         {
             if (!call.Response.HasStarted)
@@ -125,7 +125,7 @@ internal static class TrialEndpoints
     /// <summary>Sends a checkpoint's files as an uncompressed ZIP archive. Weights don't compress.</summary>
     public static async Task Checkpoint(HttpContext call, Api cluster, string id, int trial, string name)
     {
-        using var files = cluster.Checkpoint($"{id}/{trial}", name);
+        using var files = cluster.DownloadCheckpoint($"{id}/{trial}", name);
         ZipArchive? archive = null;
         var (entry, current) = (Stream.Null, "");
         await foreach (var chunk in files.ResponseStream.ReadAllAsync(call.RequestAborted))
@@ -189,7 +189,7 @@ internal static class TrialEndpoints
         };
 
     private static async Task<IReadOnlyList<int>> Steps(Api cluster, string trial) =>
-        [.. (await cluster.Samples(trial)).Select(StepOf)];
+        [.. (await cluster.ListSamples(trial)).Select(StepOf)];
 
     private static int StepOf(Sample sample) => StepOf(sample.Name);
 

@@ -12,12 +12,12 @@ internal static class CommandTree
 {
     public static RootCommand Build(Invocation invoke)
     {
-        var root = Commands(invoke);
+        var root = CreateRootCommand(invoke);
         RootHelp.UseGroups(root);
         return root;
     }
 
-    private static RootCommand Commands(Invocation invoke) =>
+    private static RootCommand CreateRootCommand(Invocation invoke) =>
         new("Trains diverse conditional GANs on a cluster and searches their hyperparameters.")
         {
             Arguments.Server,
@@ -323,7 +323,7 @@ internal static class CommandTree
         root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
 
     /// <summary>Returns the errors of a command line. If it names no command, also prints the help, except with <c>--output json</c>.</summary>
-    private static IEnumerable<string> Errors(ParseResult parsed, Terminal terminal)
+    private static IEnumerable<string> FindErrors(ParseResult parsed, Terminal terminal)
     {
         if (parsed.CommandResult.Command is not RootCommand root)
         {
@@ -356,7 +356,7 @@ internal static class CommandTree
         if (parsed.Action is ParseErrorAction)
         {
             terminal.Format = parsed.Tokens.Any(token => token.Value == "json") ? OutputFormat.Json : OutputFormat.Text;
-            foreach (var error in Errors(parsed, terminal))
+            foreach (var error in FindErrors(parsed, terminal))
             {
                 terminal.WriteError(error);
             }

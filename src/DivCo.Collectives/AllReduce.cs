@@ -62,10 +62,10 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         {
             while (
                 channel.IsWaiting
-                && (chunk - _finished >= Window ? channel.Receive() : channel.TryReceive()) is { } come
+                && (chunk - _finished >= Window ? channel.Receive() : channel.TryReceive()) is { } received
             )
             {
-                Take(come.From, come.Message, result);
+                HandleMessage(received.From, received.Message, result);
             }
 
             var owner = _layout.OwnerOf(chunk);
@@ -76,7 +76,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
 
             foreach (var (node, sum) in own)
             {
-                var part = sum is null ? null : Part(sum, chunk, owner);
+                var part = sum is null ? null : CreatePart(sum, chunk, owner);
                 if (owner == mine)
                 {
                     _ownChunks[chunk].Put(node, part);
@@ -85,7 +85,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
                 {
                     channel.Send(
                         owner,
-                        channel.Compose(MessageKind.Contribution, chunk, node, Element.TypeOf<T>(), part)
+                        channel.CreateMessage(MessageKind.Contribution, chunk, node, Element.TypeOf<T>(), part)
                     );
                 }
             }
@@ -101,7 +101,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         while (channel.IsWaiting)
         {
             var (from, message) = channel.Receive();
-            Take(from, message, result);
+            HandleMessage(from, message, result);
         }
 
         if (_nothingContributed)
@@ -110,7 +110,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         }
     }
 
-    private void Take(int from, PeerMessage message, Span<T> result)
+    private void HandleMessage(int from, PeerMessage message, Span<T> result)
     {
         Check(from, message);
         channel.Accept(from, message);
@@ -130,7 +130,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
     /// Returns a part of this rank's sum for the owner of the chunk: a copy in
     /// shared memory if the owner can read it there, otherwise the buffer itself.
     /// </summary>
-    private Payload Part(T[] sum, int chunk, int owner)
+    private Payload CreatePart(T[] sum, int chunk, int owner)
     {
         var range = _layout.RangeOf(chunk);
         if (
@@ -184,7 +184,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
     /// Returns the sum in memory that belongs to this rank. If only one rank
     /// contributed, the sum is still in the memory of that rank, so it's copied.
     /// </summary>
-    private Payload Own(Payload sum)
+    private Payload EnsureOwned(Payload sum)
     {
         if (sum.IsWritable)
         {
@@ -219,7 +219,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
 
         if (sum is not null && (channel.Size > 1 || channel.Fault is not null))
         {
-            sum = Own(sum);
+            sum = EnsureOwned(sum);
         }
 
         if (sum is not null && channel.Fault is { } fault)
@@ -228,7 +228,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         }
 
         sum?.AddReferences(channel.Size - 1);
-        var message = channel.Compose(MessageKind.Result, chunk, _root, Element.TypeOf<T>(), sum);
+        var message = channel.CreateMessage(MessageKind.Result, chunk, _root, Element.TypeOf<T>(), sum);
         for (var rank = 0; rank < channel.Size; rank++)
         {
             if (rank != channel.Rank)

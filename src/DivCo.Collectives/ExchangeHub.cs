@@ -13,7 +13,7 @@ public sealed class ExchangeHub
 {
     private readonly Lock _gate = new();
     private readonly StateOffers _offers = new();
-    private RecentTrials<Mailbox[]> _mailboxesOfTrial = NewMemory(256);
+    private RecentTrials<Mailbox[]> _mailboxesOfTrial = CreateCache(256);
     private TaskCompletionSource _joined = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _staleStreams;
     private int _parkedStreams;
@@ -42,7 +42,7 @@ public sealed class ExchangeHub
     /// <summary>Maximum number of trials whose newest quorum the hub remembers. It never forgets trials that are training.</summary>
     public int RememberedTrials
     {
-        init => (_mailboxesOfTrial, _offers.RememberedTrials) = (NewMemory(value), value);
+        init => (_mailboxesOfTrial, _offers.RememberedTrials) = (CreateCache(value), value);
     }
 
     /// <summary>Maximum number of concurrent state transfers from this process.</summary>
@@ -152,7 +152,7 @@ public sealed class ExchangeHub
     {
         ArgumentException.ThrowIfNullOrEmpty(trialId);
         ArgumentNullException.ThrowIfNull(offer);
-        return NewestJoined(trialId) is { } joined && joined >= epoch
+        return FindNewestJoinedEpoch(trialId) is { } joined && joined >= epoch
             ? throw new InvalidOperationException(
                 $"Can't offer a state for quorum {epoch} of {trialId}: this process trains in quorum {joined}."
             )
@@ -196,7 +196,7 @@ public sealed class ExchangeHub
             new PeerDialer(Tls, Key, Transport),
             abort
         );
-        return _offers.Open(trialId, epoch, source, NewestJoined(trialId)).Reading is { } here
+        return _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId)).Reading is { } here
             ? fetch.Read(here)
             : fetch.Connect();
     }
@@ -208,7 +208,7 @@ public sealed class ExchangeHub
         string source
     )
     {
-        var answer = _offers.Open(trialId, epoch, source, NewestJoined(trialId));
+        var answer = _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId));
         if (answer.Admission == StateAdmission.Stale)
         {
             CountStale();
@@ -298,7 +298,7 @@ public sealed class ExchangeHub
         }
     }
 
-    private uint? NewestJoined(string trialId)
+    private uint? FindNewestJoinedEpoch(string trialId)
     {
         lock (_gate)
         {
@@ -306,7 +306,7 @@ public sealed class ExchangeHub
         }
     }
 
-    private static RecentTrials<Mailbox[]> NewMemory(int trials) =>
+    private static RecentTrials<Mailbox[]> CreateCache(int trials) =>
         new(trials, mailboxes => mailboxes.Any(mailbox => mailbox.State == MailboxState.Open));
 
     private Mailbox[] MailboxesOf(Quorum quorum)

@@ -65,7 +65,7 @@ internal sealed class RecordGather(PeerChannel channel, Func<int, int> lengthOf)
             var start = piece * Payload.MaxBytes;
             var payload = Payload.CopyOf(own.Slice(start, Math.Min(Payload.MaxBytes, own.Length - start)));
             payload.AddReferences(channel.Size - 2);
-            var message = channel.Compose(
+            var message = channel.CreateMessage(
                 MessageKind.Record,
                 piece,
                 TreeNode.Leaf(channel.Rank),

@@ -34,7 +34,7 @@ internal sealed class RootedReduce<T>(
         foreach (var (node, sum) in own)
         {
             var part = sum is null ? null : Payload.CopyOf<T>(sum.AsSpan(start, length));
-            channel.Send(root, channel.Compose(MessageKind.Contribution, 0, node, Element.TypeOf<T>(), part));
+            channel.Send(root, channel.CreateMessage(MessageKind.Contribution, 0, node, Element.TypeOf<T>(), part));
         }
 
         return null;

@@ -127,7 +127,7 @@ internal sealed class SliceGather(PeerChannel channel, ShardGrid grid, Func<int,
             for (var piece = 0; piece < PiecesOf(ownRows[shard].Length); piece++)
             {
                 var payload = Payload.CopyOf<float>(PieceOf(ownRows[shard], piece));
-                var message = channel.Compose(
+                var message = channel.CreateMessage(
                     MessageKind.Rows,
                     piece,
                     TreeNode.Leaf(shard),

@@ -23,16 +23,16 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     public static string DefaultFolder(string results) => Path.Combine(results, ".divco", "records");
 
     /// <summary>Reads the note. Null if there is none, or if it belongs to another results folder.</summary>
-    public static RecordsLocation? ReadNote(string results)
+    public static RecordsLocation? ReadMarker(string results)
     {
         try
         {
-            var note = JsonSerializer.Deserialize<RecordsLocation>(File.ReadAllText(NoteIn(results)), _options);
+            var marker = JsonSerializer.Deserialize<RecordsLocation>(File.ReadAllText(MarkerPath(results)), _options);
 
             // If the results folder was copied, the note belongs to the original folder, and the copy must not use its records. If the folder was
             // moved, the note is still valid.
-            var isCopy = note is not null && !IsSame(note.Results, results) && Directory.Exists(note.Results);
-            return isCopy ? null : note;
+            var isCopy = marker is not null && !IsSame(marker.Results, results) && Directory.Exists(marker.Results);
+            return isCopy ? null : marker;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
         {
@@ -42,19 +42,19 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
 
     /// <summary>Returns the folder with the records: the one in the note if it still exists, otherwise the default folder.</summary>
     public static string Find(string results) =>
-        ReadNote(results) is { } noted && Directory.Exists(noted.Folder) ? noted.Folder : DefaultFolder(results);
+        ReadMarker(results) is { } saved && Directory.Exists(saved.Folder) ? saved.Folder : DefaultFolder(results);
 
     /// <summary>Writes the note, so that later runs with the same results folder find the records.</summary>
-    public void WriteNote(string results)
+    public void WriteMarker(string results)
     {
-        var next = $"{NoteIn(results)}.{Guid.NewGuid():N}";
+        var next = $"{MarkerPath(results)}.{Guid.NewGuid():N}";
         Directory.CreateDirectory(Path.GetDirectoryName(next)!);
         File.WriteAllText(next, JsonSerializer.Serialize(this, _options) + "\n");
-        File.Move(next, NoteIn(results), overwrite: true);
+        File.Move(next, MarkerPath(results), overwrite: true);
     }
 
     private static bool IsSame(string folder, string other) =>
         Path.TrimEndingDirectorySeparator(folder) == Path.TrimEndingDirectorySeparator(other);
 
-    private static string NoteIn(string results) => Path.Combine(results, ".divco", FileName);
+    private static string MarkerPath(string results) => Path.Combine(results, ".divco", FileName);
 }

@@ -60,10 +60,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
         {
             HistoryRequest history => Reports(history),
             LogsRequest logs => FindTrials(logs.TrialId).SelectMany(trial => LogLines(trial.Id)),
-            DownloadSampleRequest sample => Chunks([
+            DownloadSampleRequest sample => ReadChunks([
                 Choose(Files(sample.TrialId, "samples", "step-*.png"), Path.GetFileName, sample.Name, sample.TrialId),
             ]),
-            DownloadCheckpointRequest checkpoint => Chunks(
+            DownloadCheckpointRequest checkpoint => ReadChunks(
                 Directory
                     .EnumerateFiles(
                         Choose(
@@ -190,7 +190,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         ?? throw new RpcException(new Status(StatusCode.NotFound, $"trial {trial} has no file '{wanted}'"));
 
     /// <summary>Reads files in the same chunks that a server sends. Each chunk has the size and the hash of its file.</summary>
-    private static IEnumerable<FileChunk> Chunks(IEnumerable<string> paths)
+    private static IEnumerable<FileChunk> ReadChunks(IEnumerable<string> paths)
     {
         foreach (var path in paths)
         {
@@ -252,10 +252,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
             foreach (var trial in sweep.Status.Trials)
             {
                 trial.Id = Renamed(trial.Id, id);
-                trial.Sample = Moved(trial.Sample, id, sweep);
+                trial.Sample = RelocatePath(trial.Sample, id, sweep);
                 if (trial.Checkpoint is { } checkpoint)
                 {
-                    checkpoint.Path = Moved(checkpoint.Path, id, sweep);
+                    checkpoint.Path = RelocatePath(checkpoint.Path, id, sweep);
                     checkpoint.TrialId = trial.Id;
                 }
             }
@@ -310,7 +310,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
-    private string Moved(string path, string id, Sweep sweep) =>
+    private string RelocatePath(string path, string id, Sweep sweep) =>
         sweep.Status.Results.Length > 0 && path.StartsWith(sweep.Status.Results + "/", StringComparison.Ordinal)
             ? Path.Combine(folder, id, path[(sweep.Status.Results.Length + 1)..])
             : path;
@@ -366,7 +366,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 StateSha256 = root.GetProperty("state_sha256").GetString(),
                 WrittenAt = root.GetProperty("written_at").GetDateTimeOffset().ToTimestamp(),
             };
-            checkpoint.Metrics.Add(Numbers(root.GetProperty("metrics")));
+            checkpoint.Metrics.Add(ReadNumbers(root.GetProperty("metrics")));
             foreach (var (name, value) in ReadEvaluation(place))
             {
                 checkpoint.Metrics[name] = value;
@@ -400,7 +400,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         try
         {
             using var figures = JsonDocument.Parse(File.ReadAllText(path));
-            return Numbers(figures.RootElement.GetProperty("metrics"));
+            return ReadNumbers(figures.RootElement.GetProperty("metrics"));
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException)
         {
@@ -459,7 +459,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 json.RootElement.TryGetProperty("at", out var at) && at.TryGetDateTimeOffset(out var time)
                     ? time.ToTimestamp()
                     : null;
-            report.Metrics.Add(Numbers(json.RootElement.GetProperty("metrics")));
+            report.Metrics.Add(ReadNumbers(json.RootElement.GetProperty("metrics")));
             return report;
         }
         catch (Exception e)
@@ -470,7 +470,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
     }
 
     /// <summary>Reads numbers by name. NaN and infinities are null, or texts if a release before 0.4 wrote the file.</summary>
-    private static Dictionary<string, double> Numbers(JsonElement metrics) =>
+    private static Dictionary<string, double> ReadNumbers(JsonElement metrics) =>
         metrics
             .EnumerateObject()
             .ToDictionary(

@@ -161,7 +161,7 @@ internal sealed class CheckpointRecorder : IDisposable
                     ?.SetTag("divco.step", copy.Step);
         try
         {
-            var images = Samples(copy);
+            var images = GenerateSamples(copy);
             var withSamples = new Dictionary<string, double>(metrics)
             {
                 [StepMetrics.EnergyDistance] = _energy.Value.Compute(images),
@@ -217,14 +217,14 @@ internal sealed class CheckpointRecorder : IDisposable
     /// Generates the sample images. The training thread would generate the same bits: the calls and the alignment of the tensors are the same, and
     /// each kernel runs on one thread.
     /// </summary>
-    private float[] Samples(StateCopy copy)
+    private float[] GenerateSamples(StateCopy copy)
     {
         TorchRuntime.EnterThread();
         return FixedSamples.Generate(_state.Task, copy.Generating, _run.Replica.Config.Seed);
     }
 
     /// <summary>Returns the class names of the picture's rows. Null if the conditions are images.</summary>
-    private IEnumerable<string>? RowNames() =>
+    private IEnumerable<string>? GetRowNames() =>
         _run.Replica.Dataset is LabelledImages { ClassNames: var names }
             ? _state.Task.PictureConditions.Select(condition => SampleGrid.Label(names[condition], condition))
             : null;
@@ -233,7 +233,7 @@ internal sealed class CheckpointRecorder : IDisposable
     {
         var model = _run.Replica.Config.Model;
         var (rows, columns, values) = SamplePicture.Arrange(_state.Task, images);
-        var png = SampleGrid.EncodePng(values, rows, columns, model.Channels, model.ImageSize, RowNames());
+        var png = SampleGrid.EncodePng(values, rows, columns, model.Channels, model.ImageSize, GetRowNames());
         var path = Path.Combine(_run.SamplesFolder, $"step-{step:D6}.png");
         try
         {

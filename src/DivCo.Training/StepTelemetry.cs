@@ -62,11 +62,11 @@ internal sealed class StepTelemetry : IDisposable
 
         // If the device was computing while the ranks exchanged data, this time counts as computing. Subtract it from the waiting time and, if that
         // isn't enough, from the exchange time.
-        var unseen = spent.Hidden < spent.Wait ? spent.Hidden : spent.Wait;
+        var hiddenWait = spent.Hidden < spent.Wait ? spent.Hidden : spent.Wait;
         var (data, exchange, wait) = (
             spent.Data.TotalSeconds,
-            (spent.Exchange - (spent.Hidden - unseen)).TotalSeconds,
-            (spent.Wait - unseen).TotalSeconds
+            (spent.Exchange - (spent.Hidden - hiddenWait)).TotalSeconds,
+            (spent.Wait - hiddenWait).TotalSeconds
         );
         var compute = Math.Max(0, whole - data - exchange - wait);
         TrainingTelemetry.Steps.Record(whole, _device);

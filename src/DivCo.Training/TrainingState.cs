@@ -77,7 +77,7 @@ internal sealed class TrainingState : IDisposable
                     losses[name] = value;
                 }
 
-                ForgetPending();
+                ClearPending();
                 return _losses = losses;
             }
         }
@@ -131,7 +131,7 @@ internal sealed class TrainingState : IDisposable
     {
         var newLosses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
         Canonical.Assign(values);
-        ForgetPending();
+        ClearPending();
         (Updates, _losses) = (updates, newLosses);
     }
 
@@ -142,7 +142,7 @@ internal sealed class TrainingState : IDisposable
             optimizer.Dispose();
         }
 
-        ForgetPending();
+        ClearPending();
         _average?.Dispose();
         Task.Dispose();
     }
@@ -186,7 +186,7 @@ internal sealed class TrainingState : IDisposable
         _pending.Add((update, losses));
     }
 
-    private void ForgetPending()
+    private void ClearPending()
     {
         _pending.ForEach(pending => pending.Losses.Dispose());
         _pending.Clear();

@@ -5,10 +5,10 @@ public sealed class FigureTests
     [Fact]
     public void A_median_lies_in_the_middle_and_the_spread_a_tenth_from_the_ends()
     {
-        Assert.Equal(new Spread(5, 1, 9, 11), Spread.Of([10, 0, 9, 1, 8, 2, 7, 3, 6, 4, 5]));
-        Assert.Equal(new Spread(1.5, 1.1, 1.9, 2), Spread.Of([2, 1]));
-        Assert.Equal(new Spread(7, 7, 7, 1), Spread.Of([7]));
-        Assert.Throws<ArgumentException>(() => Spread.Of([]));
+        Assert.Equal(new Spread(5, 1, 9, 11), Spread.Compute([10, 0, 9, 1, 8, 2, 7, 3, 6, 4, 5]));
+        Assert.Equal(new Spread(1.5, 1.1, 1.9, 2), Spread.Compute([2, 1]));
+        Assert.Equal(new Spread(7, 7, 7, 1), Spread.Compute([7]));
+        Assert.Throws<ArgumentException>(() => Spread.Compute([]));
     }
 
     /// <summary>The documentation of nccl-tests gives the factor 2 (n - 1) / n for an all-reduce.</summary>

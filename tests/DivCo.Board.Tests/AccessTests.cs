@@ -12,13 +12,13 @@ public sealed class AccessTests : IAsyncLifetime
     private readonly HttpClient _browser = new(
         new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false }
     );
-    private MadeUpCluster _cluster = null!;
+    private FakeCluster _cluster = null!;
     private Microsoft.AspNetCore.Builder.WebApplication _board = null!;
     private Grpc.Net.Client.GrpcChannel _channel = null!;
 
     public async ValueTask InitializeAsync()
     {
-        _cluster = await MadeUpCluster.Start();
+        _cluster = await FakeCluster.Start();
         _cluster.Tokens["right"] = Protocol.AccessRole.Viewer;
         _sessions = new Sessions(new TicketsInMemory(_time));
         (_board, _channel) = await BoardInBrowser.Serve(_cluster.Address, _sessions);

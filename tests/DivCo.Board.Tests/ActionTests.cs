@@ -7,10 +7,10 @@ namespace DivCo.Board.Tests;
 /// <summary>Actions that each role may take on a page, and open pages whose server shuts down.</summary>
 public sealed class ActionTests(Chromium browser) : IAsyncLifetime
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20); // shorter than 30 s, the time of a server that waits for open streams
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20); // shorter than 30 s, the time of a server that waits for open streams
 
     private readonly Sessions _sessions = new(new TicketsInMemory(TimeProvider.System));
-    private MadeUpCluster _cluster = null!;
+    private FakeCluster _cluster = null!;
     private Microsoft.AspNetCore.Builder.WebApplication _board = null!;
     private Grpc.Net.Client.GrpcChannel _channel = null!;
 
@@ -18,8 +18,8 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        _cluster = await MadeUpCluster.Start();
-        _cluster.Add(MadeUpSweep.Of("tau", 12));
+        _cluster = await FakeCluster.Start();
+        _cluster.Add(FakeSweep.Create("tau", 12));
         _cluster.Tokens["v"] = AccessRole.Viewer;
         _cluster.Tokens["s"] = AccessRole.Submitter;
         (_board, _channel) = await BoardInBrowser.Serve(_cluster.Address, _sessions);
@@ -127,7 +127,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     [Fact]
     public async Task Whoever_submitted_another_sweep_is_not_offered_to_stop_this_one()
     {
-        var sweep = MadeUpSweep.Of("hers", 12);
+        var sweep = FakeSweep.Create("hers", 12);
         sweep.Status.SubmittedBy = "alice";
         _cluster.Add(sweep);
         await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/hers", board: Address);
@@ -142,7 +142,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         await page.Page.Locator("#connection.live").WaitForAsync();
         await _board
             .StopAsync(TestContext.Current.CancellationToken)
-            .WaitAsync(_patience, TestContext.Current.CancellationToken);
+            .WaitAsync(_timeout, TestContext.Current.CancellationToken);
         await page.Page.Locator("#connection.lost").WaitForAsync();
     }
 

@@ -11,7 +11,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
     [Fact]
     public async Task Axes_include_trials_outside_a_narrowed_space()
     {
-        var sweep = MadeUpSweep.Of("narrowed", 20, running: 0, withWords: true);
+        var sweep = FakeSweep.Create("narrowed", 20, running: 0, withWords: true);
         (sweep.Spec.Parameters["tau"].Min, sweep.Spec.Parameters["tau"].Max) = (0.5, 0.6);
         sweep.Spec.Parameters["objective"].Values.Clear();
         sweep.Spec.Parameters["objective"].Values.Add([Value.ForString("divco"), Value.ForString("none")]);

@@ -17,7 +17,7 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
     private WebApplication? _board;
     private GrpcChannel? _channel;
 
-    internal MadeUpCluster Cluster { get; private set; } = null!;
+    internal FakeCluster Cluster { get; private set; } = null!;
 
     internal Sessions Sessions { get; } = new(new TicketsInMemory(TimeProvider.System));
 
@@ -25,10 +25,10 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        Cluster = await MadeUpCluster.Start();
-        Cluster.Add(MadeUpSweep.Of("fashion-tau", 60));
-        Cluster.Add(MadeUpSweep.Of("first", 1, running: 0));
-        Cluster.Add(MadeUpSweep.Failed("photos"));
+        Cluster = await FakeCluster.Start();
+        Cluster.Add(FakeSweep.Create("fashion-tau", 60));
+        Cluster.Add(FakeSweep.Create("first", 1, running: 0));
+        Cluster.Add(FakeSweep.Failed("photos"));
         Cluster.Devices.AddRange(
             Enumerable
                 .Range(0, 8)

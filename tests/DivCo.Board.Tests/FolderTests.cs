@@ -11,7 +11,7 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        var sweep = MadeUpSweep.Summed(MadeUpSweep.Of("tau", 12, running: 1));
+        var sweep = FakeSweep.UpdateSummary(FakeSweep.Create("tau", 12, running: 1));
         foreach (var trial in sweep.Status.Trials)
         {
             trial.ClearRank(); // releases before 0.4 didn't write ranks
@@ -51,7 +51,7 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
         await page.Go($"{_board.Urls.Single()}/sweeps/tau/4");
         await page.Page.WaitForFunctionAsync("() => document.getElementById('sample').naturalWidth > 1000");
         await page.Page.Locator("#training canvas").First.WaitForAsync();
-        Assert.Empty(page.Complaints);
+        Assert.Empty(page.ConsoleMessages);
     }
 
     [Fact]

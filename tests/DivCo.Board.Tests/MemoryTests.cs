@@ -13,8 +13,8 @@ public sealed class MemoryTests
     public async Task An_open_page_costs_its_server_a_fraction_of_a_megabyte()
     {
         var cancel = TestContext.Current.CancellationToken;
-        await using var cluster = await MadeUpCluster.Start();
-        cluster.Add(MadeUpSweep.Of("tau", 1000));
+        await using var cluster = await FakeCluster.Start();
+        cluster.Add(FakeSweep.Create("tau", 1000));
         var (board, channel) = await BoardInBrowser.Serve(cluster.Address);
         await using var _ = board;
         using var __ = channel;

@@ -7,7 +7,7 @@ namespace DivCo.Board.Tests;
 internal sealed class OpenPage : IAsyncDisposable
 {
     private readonly IBrowserContext _context;
-    private readonly List<string> _complaints = [];
+    private readonly List<string> _consoleMessages = [];
 
     public OpenPage(IBrowserContext context, IPage page)
     {
@@ -17,15 +17,15 @@ internal sealed class OpenPage : IAsyncDisposable
         {
             if (message.Type is "error" or "warning")
             {
-                _complaints.Add(message.Text);
+                _consoleMessages.Add(message.Text);
             }
         };
-        page.PageError += (_, error) => _complaints.Add(error);
+        page.PageError += (_, error) => _consoleMessages.Add(error);
     }
 
     public IPage Page { get; }
 
-    public IReadOnlyList<string> Complaints => _complaints;
+    public IReadOnlyList<string> ConsoleMessages => _consoleMessages;
 
     /// <summary>Opens an address and waits until the page's script is ready.</summary>
     public async Task Go(string address)
@@ -35,7 +35,7 @@ internal sealed class OpenPage : IAsyncDisposable
     }
 
     /// <summary>Opens another tab with the same address in the same browser.</summary>
-    public async Task<OpenPage> Beside()
+    public async Task<OpenPage> OpenSecondTab()
     {
         var tab = new OpenPage(_context, await _context.NewPageAsync());
         await tab.Go(Page.Url);
@@ -48,7 +48,7 @@ internal sealed class OpenPage : IAsyncDisposable
         );
 
     /// <summary>Returns the number of bytes transferred for this page, without pictures.</summary>
-    public Task<int> Loaded() =>
+    public Task<int> CountLoadedBytes() =>
         Page.EvaluateAsync<int>(
             """
             ['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).filter(one => one.initiatorType !== 'img').reduce((sum, one) => sum + one.transferSize, 0)

@@ -31,7 +31,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         }
 
         // The browser logs every response with an error status. An error page itself has such a status.
-        Assert.DoesNotContain(page.Complaints, text =>
+        Assert.DoesNotContain(page.ConsoleMessages, text =>
             !text.Contains("the server responded with a status of 40", StringComparison.Ordinal)
         );
     }
@@ -41,7 +41,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     {
         await using var page = await Open("sweeps/fashion-tau");
         var facts = page.Page.Locator(".sub");
-        await Assertions.Expect(facts.Nth(0)).ToContainTextAsync($" by {MadeUpCluster.Caller} (vision)");
+        await Assertions.Expect(facts.Nth(0)).ToContainTextAsync($" by {FakeCluster.Caller} (vision)");
         await Assertions
             .Expect(facts.Nth(1))
             .ToHaveTextAsync(
@@ -84,7 +84,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("compare?trials=energy/0,first/0")]
     public async Task Pages_with_the_energy_distance_warn_about_blur(string path)
     {
-        var sweep = MadeUpSweep.Of("energy", 1, running: 0);
+        var sweep = FakeSweep.Create("energy", 1, running: 0);
         (sweep.Spec.Metric.Name, sweep.Spec.Metric.Goal) = ("energy_distance", "minimize");
         sweep.Status.Trials[0].Value = -0.001;
         Cluster.Add(sweep);
@@ -119,7 +119,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [Fact(Explicit = true)]
     public async Task Ten_thousand_trials_are_drawn_with_a_second_of_work()
     {
-        Cluster.Add(MadeUpSweep.Of("largest", 10_000, running: 6));
+        Cluster.Add(FakeSweep.Create("largest", 10_000, running: 6));
         await using var page = await Open("devices");
         var session = await page.Page.Context.NewCDPSessionAsync(page.Page);
         await session.SendAsync("Performance.enable", new() { ["timeDomain"] = "threadTicks" });
@@ -128,7 +128,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         await page.Page.Locator("#parallel[data-drawn]").WaitForAsync();
         var work = await Work() - before;
         TestContext.Current.TestOutputHelper!.WriteLine(
-            $"{work:0.00} s of work, {await page.Loaded() / 1000} kB without pictures"
+            $"{work:0.00} s of work, {await page.CountLoadedBytes() / 1000} kB without pictures"
         );
         Assert.InRange(work, 0, 1);
 
@@ -148,8 +148,8 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         var folder = Directory
             .CreateDirectory(Path.Combine(AppContext.BaseDirectory, "../../../../../../artifacts/board"))
             .FullName;
-        Cluster.Add(MadeUpSweep.Of("contrastive-search", 10_000, running: 6));
-        Cluster.Add(MadeUpSweep.Of("objectives", 240, withWords: true));
+        Cluster.Add(FakeSweep.Create("contrastive-search", 10_000, running: 6));
+        Cluster.Add(FakeSweep.Create("objectives", 240, withWords: true));
         (string Name, string Path)[] pages =
         [
             ("sweeps", ""),

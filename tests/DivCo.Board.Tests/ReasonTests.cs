@@ -10,9 +10,9 @@ public sealed class ReasonTests
     public void The_cluster_decides_what_a_problem_is_and_not_the_words_of_the_reason()
     {
         const string Full = "waiting for the device pool, which cannot write: No space left on device";
-        Assert.True(Words.IsTrouble(new Trial { Waiting = Full, HasProblem = true }));
-        Assert.False(Words.IsTrouble(new Trial { Waiting = "its turn comes after asha/3" }));
-        Assert.True(Words.IsTrouble(new Trial { State = State.Failed }));
+        Assert.True(DisplayText.HasProblem(new Trial { Waiting = Full, HasProblem = true }));
+        Assert.False(DisplayText.HasProblem(new Trial { Waiting = "its turn comes after asha/3" }));
+        Assert.True(DisplayText.HasProblem(new Trial { State = State.Failed }));
     }
 
     [Theory]

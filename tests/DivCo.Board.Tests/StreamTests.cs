@@ -14,14 +14,14 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
         List<OpenPage> tabs = [first];
         while (tabs.Count < 10)
         {
-            tabs.Add(await first.Beside());
+            tabs.Add(await first.OpenSecondTab());
         }
 
         Cluster.Change("fashion-tau/4", trial => trial.Value = 0.971);
         await Task.WhenAll(
             tabs.Select(tab => tab.Page.Locator(".best b", new() { HasTextString = "0.971" }).WaitForAsync())
         );
-        Assert.All(tabs, tab => Assert.Empty(tab.Complaints));
+        Assert.All(tabs, tab => Assert.Empty(tab.ConsoleMessages));
     }
 
     /// <summary>The server of <c>divco run</c> stops as soon as its sweep has ended.</summary>
@@ -45,16 +45,16 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
         var (other, channel) = await Serve(Cluster.Address);
         using var _ = channel;
         await using var __ = other;
-        await using var proxy = await TurningProxy.Before(Address, other.Urls.Single());
+        await using var proxy = await RoundRobinProxy.Start(Address, other.Urls.Single());
         await using var page = await Open("sweeps/fashion-tau", board: proxy.Address);
         await page.Page.EvaluateAsync("window.isTheSame = true");
         await Shows(page, 0.981);
-        proxy.Break();
+        proxy.AbortStreams();
         await Shows(page, 0.982);
 
         // One of the two gateways stops. From now on, every other request fails.
         await other.StopAsync(TestContext.Current.CancellationToken);
-        proxy.Break();
+        proxy.AbortStreams();
         await Shows(page, 0.983);
         Assert.True(await page.Page.EvaluateAsync<bool>("window.isTheSame"));
     }

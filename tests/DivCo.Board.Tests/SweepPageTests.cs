@@ -53,7 +53,7 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
     [Fact]
     public async Task A_page_that_was_opened_before_the_first_report_shows_it()
     {
-        Cluster.Add(MadeUpSweep.Of("young", 1, running: 1));
+        Cluster.Add(FakeSweep.Create("young", 1, running: 1));
         await using var page = await Open("sweeps/young");
         Cluster.Change("young/0", trial =>
         {
@@ -68,7 +68,7 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
     public async Task A_first_visit_loads_little_beside_pictures()
     {
         await using var page = await Open("sweeps/fashion-tau");
-        var bytes = await page.Loaded();
+        var bytes = await page.CountLoadedBytes();
         TestContext.Current.TestOutputHelper!.WriteLine($"{bytes / 1000} kB");
         Assert.InRange(bytes, 20_000, 60_000);
     }

@@ -13,7 +13,7 @@ public sealed class WordsTests
     [InlineData(-0.006, "\u22120.01")]
     [InlineData(1.236, "1.24")]
     public void An_energy_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
-        Assert.Equal(expected, Words.Metric(value, "energy_distance"));
+        Assert.Equal(expected, DisplayText.Metric(value, "energy_distance"));
 
     /// <summary>The default data set depends on the task, so this spec doesn't name one.</summary>
     [Fact]
@@ -30,6 +30,6 @@ public sealed class WordsTests
                 },
             }
         );
-        Assert.Equal(["divco", "grid search"], Words.About(new Sweep { Spec = spec }));
+        Assert.Equal(["divco", "grid search"], DisplayText.About(new Sweep { Spec = spec }));
     }
 }

@@ -22,7 +22,7 @@ public sealed class LocalClusterTests
         Assert.All(
             DeviceAssignment.Assign(
                 DeviceChoice.Cpu(cores),
-                DeviceAssignment.Usable(workers, trials, cores),
+                DeviceAssignment.CountUsable(workers, trials, cores),
                 processes
             ),
             each => Assert.Equal(devices, $"{each}")

@@ -89,7 +89,7 @@ public sealed class PlanTests : IDisposable
                 },
             },
         };
-        Assert.Equal(expected, DeviceAssignment.Usable(SweepDefaults.Apply(spec), machine));
+        Assert.Equal(expected, DeviceAssignment.CountUsable(SweepDefaults.Apply(spec), machine));
     }
 
     private void Write(string parameters, int maxTrials = 12, string trial = "batch_size: 32") =>

@@ -369,12 +369,12 @@ public sealed class RunTests : IAsyncLifetime
                 RedirectStandardOutput = true,
             }
         )!;
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        patience.CancelAfter(TimeSpan.FromSeconds(60));
-        await Eventually(() => File.Exists(Path.Combine(_folder, "pids")) && _cluster.Calls.Count > 0, patience.Token);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        timeout.CancelAfter(TimeSpan.FromSeconds(60));
+        await Eventually(() => File.Exists(Path.Combine(_folder, "pids")) && _cluster.Calls.Count > 0, timeout.Token);
         run.Kill();
-        await run.WaitForExitAsync(patience.Token);
-        await Eventually(() => Lines("pids").All(pid => !Lives(pid)), patience.Token);
+        await run.WaitForExitAsync(timeout.Token);
+        await Eventually(() => Lines("pids").All(pid => !Lives(pid)), timeout.Token);
     }
 
     /// <summary>Starts a process that divco takes for a server of the results folder. The process exits when its standard input is closed.</summary>

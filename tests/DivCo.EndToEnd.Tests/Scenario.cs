@@ -77,7 +77,7 @@ internal sealed class Scenario : IAsyncDisposable
     }
 
     /// <summary>Returns the standard error of all processes with this name, line by line.</summary>
-    public IEnumerable<string> Said(string name) =>
+    public IEnumerable<string> ErrorLines(string name) =>
         _started.Where(process => process.Name == name).SelectMany(process => process.Errors.Lines);
 
     /// <summary>Starts a divco command, such as <c>Divco("run", "sweep.yaml")</c>, in the background.</summary>
@@ -88,26 +88,26 @@ internal sealed class Scenario : IAsyncDisposable
     public async Task<CommandResult> Run(params string[] arguments)
     {
         var process = Divco(arguments);
-        var exitCode = await process.Exit(Deadline.Training);
+        var exitCode = await process.WaitForExit(Deadline.Training);
         return new CommandResult(exitCode, process.Output.Text, process.Errors.Text);
     }
 
     /// <summary>Submits a YAML spec with <c>divco submit</c> and returns the sweep.</summary>
-    public async Task<SweepStory> Submit(string spec, params string[] options)
+    public async Task<SweepDriver> Submit(string spec, params string[] options)
     {
         var file = Write($"{Guid.NewGuid():N}.yaml", spec);
         string[] fresh = TakesEarlierResults ? [] : ["--fresh"];
         var submitted = await Run(["submit", file, "--output", "json", .. fresh, .. options]);
         submitted.MustSucceed();
-        return new SweepStory(this, submitted.Json.GetProperty("id").GetString()!);
+        return new SweepDriver(this, submitted.Json.GetProperty("id").GetString()!);
     }
 
     /// <summary>Returns where the grains and devices of a sweep are, according to the logs of the servers that the scenario started.</summary>
-    public Whereabouts Whereabouts(string sweep) =>
-        new(sweep, () => _servers.ToDictionary(server => server.Name, server => Said(server.Name)));
+    public PlacementFinder FindPlacement(string sweep) =>
+        new(sweep, () => _servers.ToDictionary(server => server.Name, server => ErrorLines(server.Name)));
 
     /// <summary>Returns an existing sweep, such as one that <c>divco run</c> submitted.</summary>
-    public SweepStory Sweep(string id) => new(this, id);
+    public SweepDriver Sweep(string id) => new(this, id);
 
     /// <summary>Starts any program, on a node of a test network or, if <paramref name="node"/> is null, on this machine.</summary>
     public DivcoProcess Start(
@@ -119,9 +119,9 @@ internal sealed class Scenario : IAsyncDisposable
     )
     {
         var environment = new Dictionary<string, string>(Environment) { [_processes.Mark.Key] = _processes.Mark.Value };
-        if (_servers.FirstOrDefault(server => server.IsServing) is { } living)
+        if (_servers.FirstOrDefault(server => server.IsServing) is { } serving)
         {
-            environment["DIVCO_SERVER"] = living.Address.ToString();
+            environment["DIVCO_SERVER"] = serving.Address.ToString();
         }
 
         foreach (var (key, value) in Identity?.Variables ?? [])

@@ -131,7 +131,7 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
     public async Task Stop()
     {
         Process.Send(Signal.Terminate);
-        var exitCode = await Process.Exit(_grace);
+        var exitCode = await Process.WaitForExit(_grace);
         Assert.True(exitCode == 0, $"{Process}");
     }
 

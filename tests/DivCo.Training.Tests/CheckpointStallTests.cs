@@ -9,7 +9,7 @@ namespace DivCo.Training.Tests;
 /// <summary>The time that training steps lose to checkpoints.</summary>
 public sealed class CheckpointStallTests(ITestOutputHelper output)
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
     [Fact]
     public void Steps_go_on_while_a_checkpoint_is_written()
@@ -26,7 +26,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
                         Report = report => Set(report.Step == 3),
                         CheckpointWritten = checkpoint =>
                             folder.Written.Add(
-                                later.Wait(_patience) ? checkpoint : throw new TimeoutException("steps are blocked")
+                                later.Wait(_timeout) ? checkpoint : throw new TimeoutException("steps are blocked")
                             ),
                     },
                     default
@@ -34,7 +34,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
                 .CheckpointWait
         )[0];
         Assert.Equal([1, 2, 3, 4], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
-        Assert.InRange(waited, TimeSpan.FromTicks(1), _patience);
+        Assert.InRange(waited, TimeSpan.FromTicks(1), _timeout);
 
         void Set(bool now)
         {
@@ -88,7 +88,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         float[] actual = [];
         var thread = new Thread(() => actual = FixedSamples.Generate(state.Task, copy.Generating, config.Seed));
         thread.Start();
-        Assert.True(thread.Join(_patience));
+        Assert.True(thread.Join(_timeout));
         Assert.Equal(expected, actual);
         Assert.NotEqual(expected, FixedSamples.Generate(state.Task, state.Task.State, config.Seed));
     }

@@ -12,7 +12,7 @@ internal static partial class Reasons
     public static IReadOnlyList<(string Reason, IReadOnlyList<Trial> Trials)> Group(IEnumerable<Trial> trials) =>
         [
             .. trials
-                .Select(trial => (Trial: trial, Reason: WithoutDevice(Words.Why(trial))))
+                .Select(trial => (Trial: trial, Reason: WithoutDevice(DisplayText.Why(trial))))
                 .GroupBy(one => Number().Replace(one.Reason, "#"))
                 .Select(group =>
                     (group.First().Reason, Trials: (IReadOnlyList<Trial>)[.. group.Select(one => one.Trial)])

@@ -95,11 +95,11 @@ internal static class AddCommand
     private static (int Trial, int? Step)? OriginOf(string text) =>
         text.Split('@') switch
         {
-            [var index] when Whole(index) is { } trial => (trial, null),
-            [var index, var at] when Whole(index) is { } trial && Whole(at) is { } step => (trial, step),
+            [var index] when ParseInteger(index) is { } trial => (trial, null),
+            [var index, var at] when ParseInteger(index) is { } trial && ParseInteger(at) is { } step => (trial, step),
             _ => null,
         };
 
-    private static int? Whole(string text) =>
+    private static int? ParseInteger(string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
 }

@@ -20,7 +20,7 @@ internal static class BoardCommand
         if (FolderToShow(arguments, connection) is { } folder)
         {
             terminal.WriteInfo(
-                $"showing the results in {Display.Path(folder)}, without a server; press Ctrl-C to quit"
+                $"showing the results in {Display.FormatPath(folder)}, without a server; press Ctrl-C to quit"
             );
             return await ShowAsync(["--results", folder], terminal, cancel);
         }

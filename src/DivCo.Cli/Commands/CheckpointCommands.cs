@@ -63,7 +63,7 @@ internal static class CheckpointCommands
                             : Show(checkpoint, MetricNames.EnergyDistance),
                         Show(checkpoint, MetricNames.Diversity),
                         checkpoint.WeightsSha256,
-                        Display.Path(checkpoint.Path),
+                        Display.FormatPath(checkpoint.Path),
                     ]
             )
         );
@@ -94,7 +94,12 @@ internal static class CheckpointCommands
             new() { TrialId = trial, Name = name },
             cancellationToken: cancel
         );
-        var files = await Download.FolderAsync(call.ResponseStream, arguments.GetValue(Arguments.To)!, name, cancel);
+        var files = await Download.ToNewFolderAsync(
+            call.ResponseStream,
+            arguments.GetValue(Arguments.To)!,
+            name,
+            cancel
+        );
         return Download.PrintFiles(files, terminal);
     }
 }

@@ -65,7 +65,7 @@ internal static class CheckpointUse
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
-            var folder = await FolderAsync(arguments.GetValue(Arguments.Checkpoint)!, temporary, arguments, cancel);
+            var folder = await GetFolderAsync(arguments.GetValue(Arguments.Checkpoint)!, temporary, arguments, cancel);
             string[] given =
             [
                 .. options
@@ -100,7 +100,7 @@ internal static class CheckpointUse
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
     /// </summary>
-    private static async Task<string> FolderAsync(
+    private static async Task<string> GetFolderAsync(
         string text,
         string temporary,
         ParseResult arguments,
@@ -135,7 +135,7 @@ internal static class CheckpointUse
             new() { TrialId = trial, Name = chosen.Name },
             cancellationToken: cancel
         );
-        await Download.FolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
+        await Download.ToNewFolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
         return Path.Combine(temporary, chosen.Name);
     }
 

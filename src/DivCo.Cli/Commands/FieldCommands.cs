@@ -50,7 +50,7 @@ internal static class FieldCommands
 
         if (terminal.Json)
         {
-            terminal.WriteJson(new JsonObject { ["fields"] = new JsonArray([.. found.Select(Json)]) });
+            terminal.WriteJson(new JsonObject { ["fields"] = new JsonArray([.. found.Select(ToJson)]) });
         }
         else if (found is [var only])
         {
@@ -113,7 +113,7 @@ internal static class FieldCommands
         Line("values", field.Rule.Allowed);
         Line("default", field.Default?.Text ?? "none");
         Line("only", field.When?.Text);
-        Line("to search", Search(field));
+        Line("to search", GetSearchExample(field));
 
         void Line(string what, string? text)
         {
@@ -125,7 +125,7 @@ internal static class FieldCommands
     }
 
     /// <summary>Returns an example of how to search a field. Null for fields that aren't below <c>trial</c>, because they can't be searched.</summary>
-    private static string? Search(SpecField field)
+    private static string? GetSearchExample(SpecField field)
     {
         const string Trial = "trial.";
         if (!field.Path.StartsWith(Trial, StringComparison.Ordinal))
@@ -145,7 +145,7 @@ internal static class FieldCommands
         }}}}}}";
     }
 
-    private static JsonNode Json(SpecField field) =>
+    private static JsonNode ToJson(SpecField field) =>
         new JsonObject
         {
             ["field"] = field.Path,

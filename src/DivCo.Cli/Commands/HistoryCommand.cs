@@ -24,7 +24,7 @@ internal static class HistoryCommand
         {
             if (terminal.Json)
             {
-                terminal.WriteJson(SweepJson.Of(report));
+                terminal.WriteJson(SweepJson.From(report));
             }
             else
             {

@@ -16,7 +16,7 @@ namespace DivCo.Cli.Commands;
 internal static class ImageCheck
 {
     /// <summary>Time limit for the check in <c>divco run</c>. After that, the servers start, and check the remaining images themselves.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
     private static readonly string[] _fields =
     [
@@ -53,7 +53,7 @@ internal static class ImageCheck
     {
         var found = new JsonArray();
         var code = ExitCode.Ok;
-        var trials = Trials(SweepDefaults.Apply(spec))
+        var trials = SelectTrials(SweepDefaults.Apply(spec))
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
             )
@@ -73,7 +73,7 @@ internal static class ImageCheck
                 continue;
             }
 
-            var said = new StringWriter();
+            var output = new StringWriter();
             List<string> options = terminal.Json ? ["--output", "json"] : [];
             if (spec.Metrics.Append(spec.Metric).Any(metric => MetricNames.IsEvaluated(metric?.Name ?? "")))
             {
@@ -90,19 +90,19 @@ internal static class ImageCheck
                 executable,
                 ["images", .. options],
                 SweepJson.Message(trial)!.ToJsonString(),
-                terminal.Json ? said.WriteLine : terminal.Out.WriteLine,
+                terminal.Json ? output.WriteLine : terminal.Out.WriteLine,
                 terminal.RelayError,
                 cancel
             );
             code = end == ExitCode.Ok ? code : ExitCode.Usage;
-            if (terminal.Json && end == ExitCode.Ok && said.ToString() is { Length: > 0 } answer)
+            if (terminal.Json && end == ExitCode.Ok && output.ToString() is { Length: > 0 } answer)
             {
                 found.Add(JsonNode.Parse(answer));
             }
 
             if (picture is not null && end == ExitCode.Ok)
             {
-                terminal.WriteInfo($"preview of the first training images: {Display.Path(picture)}");
+                terminal.WriteInfo($"preview of the first training images: {Display.FormatPath(picture)}");
             }
         }
 
@@ -118,11 +118,11 @@ internal static class ImageCheck
         CancellationToken cancel
     )
     {
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        patience.CancelAfter(_patience);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        timeout.CancelAfter(_timeout);
         try
         {
-            var (code, _) = await RunAsync(spec, terminal, patience.Token, server: server, withNamed: true);
+            var (code, _) = await RunAsync(spec, terminal, timeout.Token, server: server, withNamed: true);
             return code;
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
@@ -136,7 +136,7 @@ internal static class ImageCheck
     /// Returns one trial for each image folder that the search can choose, because each folder needs a check. These trials have the largest batch
     /// size that the search can choose. Of all other searched fields, they have the first value.
     /// </summary>
-    private static IEnumerable<TrialSpec> Trials(SweepSpec spec)
+    private static IEnumerable<TrialSpec> SelectTrials(SweepSpec spec)
     {
         var first = (
             from field in _fields

@@ -15,7 +15,7 @@ internal static class ImportCommand
     {
         var path = arguments.GetValue(Arguments.Foreign)!;
         var findings = new List<Finding>();
-        var tree = YamlReader.Read(Text(path), findings);
+        var tree = YamlReader.Read(ReadText(path), findings);
         if (tree is null || findings.Count > 0)
         {
             throw new CommandException(
@@ -62,7 +62,7 @@ internal static class ImportCommand
         return ExitCode.Ok;
     }
 
-    private static string Text(string path)
+    private static string ReadText(string path)
     {
         try
         {

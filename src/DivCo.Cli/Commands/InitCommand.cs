@@ -39,7 +39,7 @@ internal static class InitCommand
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"{Display.Path(file)} already exists; remove it, or choose another name with --file"
+                $"{Display.FormatPath(file)} already exists; remove it, or choose another name with --file"
             );
         }
 
@@ -90,7 +90,7 @@ internal static class InitCommand
             return ExitCode.Ok;
         }
 
-        var shown = Display.Path(file);
+        var shown = Display.FormatPath(file);
         terminal.Out.WriteLine(
             $"""
             wrote {shown}: {Purpose((string)guess["task"]!)}
@@ -158,7 +158,7 @@ internal static class FirstSweep
 
         var trial = new TrialSpec { Task = task, BatchSize = batch };
         var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), hasGpus);
-        var dataset = $"{{name: image-folder, path: {Quoted(path)}{(subfolders ? ", subfolders: true" : "")}}}";
+        var dataset = $"{{name: image-folder, path: {Quote(path)}{(subfolders ? ", subfolders: true" : "")}}}";
         var evaluation =
             heldBack > 0
                 ? $"\n    # evaluation: {{}}                 # compares checkpoints with {CountText.Format(heldBack, "test image")}"
@@ -167,7 +167,7 @@ internal static class FirstSweep
             # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
             apiVersion: divco/v1
             kind: Sweep
-            metadata: {name: {{Quoted(name)}}}
+            metadata: {name: {{Quote(name)}}}
             spec:
               # parameters:                      # uncomment these three lines to search with five trials
               #   lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
@@ -186,7 +186,7 @@ internal static class FirstSweep
             """;
     }
 
-    private static string Quoted(string path) =>
+    private static string Quote(string path) =>
         path.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '/' or '.' or '_' or '-')
         && !double.TryParse(path, out _)
         && !_otherTypes.Contains(path.ToLowerInvariant())

@@ -29,7 +29,7 @@ internal static class NetworkCheck
         }
 
         List<string> output = [],
-            complaints = [];
+            errors = [];
         // If the file has other errors, its settings can't be used. Then test the networks without the settings, so that the user sees all errors at
         // once.
         var isValid = file.Errors.Count == 0;
@@ -37,15 +37,15 @@ internal static class NetworkCheck
             executable,
             isValid ? ["networks"] : ["networks", "--test-only"],
             SweepJson
-                .Message(isValid ? SweepDefaults.Apply(file.Spec) : NetworkFields.Alone(file.Spec))!
+                .Message(isValid ? SweepDefaults.Apply(file.Spec) : NetworkFields.KeepOnlyNetworks(file.Spec))!
                 .ToJsonString(),
             output.Add,
-            complaints.Add,
+            errors.Add,
             cancel
         );
         if (end != ExitCode.Ok)
         {
-            var reason = $"can't check the custom networks: {string.Join(' ', complaints)}";
+            var reason = $"can't check the custom networks: {string.Join(' ', errors)}";
             return file.With([new Violation("trial.model", reason)], []);
         }
 

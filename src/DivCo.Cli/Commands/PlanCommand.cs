@@ -40,8 +40,8 @@ internal static class PlanCommand
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
-            var machine = await LocalMachine.DevicesAsync(DeviceChoice.All, executable, terminal, cancel);
-            devices = DeviceAssignment.Usable(spec, machine.Count);
+            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, executable, terminal, cancel);
+            devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
         if (devices < spec.Resources.Workers)
@@ -52,7 +52,7 @@ internal static class PlanCommand
             );
         }
 
-        var recorded = await RecordedAsync(spec, arguments, cancel);
+        var recorded = await FindRecordedCostAsync(spec, arguments, cancel);
         var measured = await MeasureAsync(spec, executable, terminal, cancel);
         if ((recorded ?? measured?.Cost) is not { } cost)
         {
@@ -76,7 +76,12 @@ internal static class PlanCommand
         return ExitCode.Ok;
     }
 
-    private static void Show(SweepCost plan, Measured? measured, IReadOnlyList<SpeedAdvice> advice, Terminal terminal)
+    private static void Show(
+        SweepCost plan,
+        Measurement? measured,
+        IReadOnlyList<SpeedAdvice> advice,
+        Terminal terminal
+    )
     {
         if (terminal.Json)
         {
@@ -92,7 +97,7 @@ internal static class PlanCommand
                     ["memory_bytes"] = measured?.MemoryBytes,
                     ["disk_bytes"] = measured?.CheckpointBytes * plan.Checkpoints,
                     ["grounds"] = new JsonArray([.. plan.Explanations.Select(ground => JsonValue.Create(ground))]),
-                    ["recommended"] = ValidateCommand.Recommended(advice),
+                    ["recommended"] = ValidateCommand.AdviceToJson(advice),
                 }
             );
             return;
@@ -105,8 +110,10 @@ internal static class PlanCommand
         terminal.Out.WriteLine(
             string.Create(CultureInfo.InvariantCulture, $"  device time  {plan.DeviceTime.TotalHours:0.##} h")
         );
-        terminal.Out.WriteLine($"  memory       {Size(measured?.MemoryBytes)} per device");
-        terminal.Out.WriteLine($"  disk         {Size(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints");
+        terminal.Out.WriteLine($"  memory       {FormatSize(measured?.MemoryBytes)} per device");
+        terminal.Out.WriteLine(
+            $"  disk         {FormatSize(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints"
+        );
         foreach (var ground in plan.Explanations)
         {
             terminal.Out.WriteLine($"{ground}");
@@ -122,7 +129,11 @@ internal static class PlanCommand
     /// Returns the time of a step in earlier trials that are similar to those of this sweep. Uses the newest sweep with such trials. Null if there is
     /// none, or if no server answers.
     /// </summary>
-    private static async Task<TrialCost?> RecordedAsync(SweepSpec spec, ParseResult arguments, CancellationToken cancel)
+    private static async Task<TrialCost?> FindRecordedCostAsync(
+        SweepSpec spec,
+        ParseResult arguments,
+        CancellationToken cancel
+    )
     {
         try
         {
@@ -154,7 +165,7 @@ internal static class PlanCommand
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
-    private static async Task<Measured?> MeasureAsync(
+    private static async Task<Measurement?> MeasureAsync(
         SweepSpec spec,
         string executable,
         Terminal terminal,
@@ -162,9 +173,9 @@ internal static class PlanCommand
     )
     {
         var first = SearchMethods
-            .Of(spec.Method)
+            .Get(spec.Method)
             .Method.Next(
-                SweepSpace.Of(spec),
+                SweepSpace.Create(spec),
                 new SearchResults(spec.Seed, 0, [], []),
                 new Draws(spec.Seed, 0, "search")
             );
@@ -177,22 +188,22 @@ internal static class PlanCommand
             terminal.RelayError,
             cancel
         );
-        return code == ExitCode.Ok ? Measured.Read(answer) : null;
+        return code == ExitCode.Ok ? Measurement.Read(answer) : null;
     }
 
-    private static string Size(long? bytes) =>
+    private static string FormatSize(long? bytes) =>
         bytes is not { } known ? "unknown"
         : known >= 1e9 ? string.Create(CultureInfo.InvariantCulture, $"{known / 1e9:0.#} GB")
         : string.Create(CultureInfo.InvariantCulture, $"{known / 1e6:0} MB");
 
     /// <summary>Results of <c>divco-server measure</c>, which trains a few steps.</summary>
-    private sealed record Measured(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
+    private sealed record Measurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
     {
-        public static Measured Read(string json)
+        public static Measurement Read(string json)
         {
             var answer = JsonNode.Parse(json)!;
             var seconds = (double)answer["step_seconds"]!;
-            return new Measured(
+            return new Measurement(
                 new TrialCost(
                     seconds,
                     string.Create(

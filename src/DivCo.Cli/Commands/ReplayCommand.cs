@@ -44,7 +44,7 @@ internal static class ReplayCommand
                 executable,
                 [
                     "replay",
-                    await FileAsync(arguments, temporary, cancel),
+                    await GetFileAsync(arguments, temporary, cancel),
                     .. given,
                     .. terminal.Json ? (string[])["--output", "json"] : [],
                 ],
@@ -63,7 +63,7 @@ internal static class ReplayCommand
         }
     }
 
-    private static async Task<string> FileAsync(ParseResult arguments, string temporary, CancellationToken cancel)
+    private static async Task<string> GetFileAsync(ParseResult arguments, string temporary, CancellationToken cancel)
     {
         var id = arguments.GetValue(Arguments.Sweep)!;
         using var connection = SweepCommands.Connect(arguments);
@@ -79,6 +79,6 @@ internal static class ReplayCommand
         }
 
         using var call = connection.Sweeps.Decisions(new DecisionsRequest { Id = id }, cancellationToken: cancel);
-        return (await Download.FilesAsync(call.ResponseStream, temporary, cancel))[0].Path;
+        return (await Download.ToFolderAsync(call.ResponseStream, temporary, cancel))[0].Path;
     }
 }

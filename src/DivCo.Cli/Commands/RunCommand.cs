@@ -29,8 +29,8 @@ internal static class RunCommand
 
         // Check the images even if the networks have errors, to show all errors at once.
         var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
-        var looked = await ImageCheck.RunBrieflyAsync(written.Spec, executable, terminal, cancel);
-        if (given is not { } spec || looked != ExitCode.Ok)
+        var imageCheckCode = await ImageCheck.RunBrieflyAsync(written.Spec, executable, terminal, cancel);
+        if (given is not { } spec || imageCheckCode != ExitCode.Ok)
         {
             return ExitCode.Usage;
         }
@@ -38,7 +38,7 @@ internal static class RunCommand
         var complete = SweepDefaults.Apply(spec);
         var processes = arguments.GetValue(Arguments.Processes);
 
-        var devices = await DevicesAsync(
+        var devices = await AssignDevicesAsync(
             arguments.GetValue(Arguments.Devices),
             complete,
             processes,
@@ -71,7 +71,7 @@ internal static class RunCommand
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";
         terminal.WriteInfo(
-            $"starting {Display.Count(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.Path(folder.Path)}"
+            $"starting {Display.Count(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
 
@@ -110,15 +110,15 @@ internal static class RunCommand
             var code = Finish(sweep!, terminal, folder, cancel.IsCancellationRequested);
             if (sweep!.Status.State != State.Succeeded)
             {
-                var isBegun = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
+                var hasStarted = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
                 terminal.WriteInfo(
-                    $"{(isBegun ? "to continue from the last checkpoints" : "to try again")}: {ContinueCommand(arguments, id)}"
+                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {BuildContinueCommand(arguments, id)}"
                 );
             }
             else
             {
                 terminal.WriteInfo(
-                    $"to view the sweep in a browser again, or to add trials there: {Quoted(Display.Program)} serve --results {Quoted(Display.Path(folder.Path))}"
+                    $"to view the sweep in a browser again, or to add trials there: {Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}"
                 );
             }
 
@@ -129,7 +129,7 @@ internal static class RunCommand
             throw new CommandException(
                 ExitCode.Failed,
                 servers.Failure is { } failure
-                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {ContinueCommand(arguments, id)}"
+                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {BuildContinueCommand(arguments, id)}"
                     : $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
             );
         }
@@ -149,7 +149,7 @@ internal static class RunCommand
         }
 
         terminal.WriteInfo(
-            $"in a browser: {new Uri(server, page)} (to log in, run: {Quoted(Display.Program)} board --server {server})"
+            $"in a browser: {new Uri(server, page)} (to log in, run: {Quote(Display.Program)} board --server {server})"
         );
     }
 
@@ -157,7 +157,7 @@ internal static class RunCommand
     /// Returns the devices of each process. If the user didn't name any devices, divides those of this machine among the processes, but only as many
     /// as the sweep needs.
     /// </summary>
-    private static async Task<IReadOnlyList<DeviceChoice>> DevicesAsync(
+    private static async Task<IReadOnlyList<DeviceChoice>> AssignDevicesAsync(
         DeviceChoice? given,
         SweepSpec complete,
         int processes,
@@ -166,7 +166,7 @@ internal static class RunCommand
         CancellationToken cancel
     )
     {
-        var machine = await LocalMachine.DevicesAsync(given ?? DeviceChoice.All, executable, terminal, cancel);
+        var machine = await LocalMachine.ResolveDevicesAsync(given ?? DeviceChoice.All, executable, terminal, cancel);
         if (given is { IsDefinite: true })
         {
             return [.. Enumerable.Repeat(given, processes)];
@@ -176,23 +176,23 @@ internal static class RunCommand
         var areAllTaken = given is { DependsOnGpus: true };
         return DeviceAssignment.Assign(
             machine,
-            areAllTaken ? machine.Count : DeviceAssignment.Usable(complete, machine.Count),
+            areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),
             processes
         );
     }
 
     /// <summary>Returns the command that continues this sweep: the command that the user typed, with the sweep's id at the end.</summary>
-    private static string ContinueCommand(ParseResult arguments, string id)
+    private static string BuildContinueCommand(ParseResult arguments, string id)
     {
         string[] words = [Display.Program, .. arguments.Tokens.Select(token => token.Value)];
         return string.Join(
             ' ',
-            (arguments.GetValue(Arguments.Id) is null ? [.. words, "--id", id] : words).Select(Quoted)
+            (arguments.GetValue(Arguments.Id) is null ? [.. words, "--id", id] : words).Select(Quote)
         );
     }
 
     /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
-    private static string Quoted(string word) =>
+    private static string Quote(string word) =>
         word.Length > 0
         && word.All(letter =>
             char.IsAsciiLetterOrDigit(letter) || "-_./:=,@+".Contains(letter, StringComparison.Ordinal)

@@ -26,7 +26,7 @@ internal static class SampleCommands
         terminal.WriteTable(
             "no pictures yet",
             ["picture", "path"],
-            samples.Select(sample => (string[])[sample.Name, Display.Path(sample.Path)])
+            samples.Select(sample => (string[])[sample.Name, Display.FormatPath(sample.Path)])
         );
         return ExitCode.Ok;
     }
@@ -41,7 +41,7 @@ internal static class SampleCommands
         };
         using var call = connection.Checkpoints.DownloadSample(request, cancellationToken: cancel);
         return Download.PrintFiles(
-            await Download.FilesAsync(call.ResponseStream, arguments.GetValue(Arguments.To)!, cancel),
+            await Download.ToFolderAsync(call.ResponseStream, arguments.GetValue(Arguments.To)!, cancel),
             terminal
         );
     }

@@ -34,7 +34,7 @@ internal static class ServeCommand
             if (!RestartPolicy.Allows(restarts))
             {
                 terminal.WriteError(
-                    $"the server asked for a restart {RestartPolicy.MaxDeaths} times within {RestartPolicy.Window.TotalSeconds} s, so it isn't started again"
+                    $"the server asked for a restart {RestartPolicy.MaxCrashes} times within {RestartPolicy.Window.TotalSeconds} s, so it isn't started again"
                 );
                 return code;
             }

@@ -12,7 +12,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>The commands <c>submit</c>, <c>watch</c>, <c>get</c>, <c>list</c>, <c>stop</c> and <c>resume</c>.</summary>
 internal static class SweepCommands
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     public static async Task<ExitCode> SubmitAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -61,7 +61,7 @@ internal static class SweepCommands
         }
 
         Uri[] servers = [nearest.Address];
-        var follower = new SweepFollower(id, () => servers, nearest.Credentials, Patience, TimeProvider.System)
+        var follower = new SweepFollower(id, () => servers, nearest.Credentials, Timeout, TimeProvider.System)
         {
             Report = terminal.WriteRemark,
         };
@@ -78,7 +78,7 @@ internal static class SweepCommands
         {
             await foreach (var sweep in revisions)
             {
-                terminal.WriteJson(SweepJson.Of(last = sweep));
+                terminal.WriteJson(SweepJson.From(last = sweep));
             }
 
             return GetExitCode(last!);
@@ -104,7 +104,7 @@ internal static class SweepCommands
             : null;
         if (terminal.Json)
         {
-            terminal.WriteJson(trial is null ? SweepJson.Of(sweep, withSpec: true) : SweepJson.Of(trial));
+            terminal.WriteJson(trial is null ? SweepJson.From(sweep, withSpec: true) : SweepJson.From(trial));
             return ExitCode.Ok;
         }
 
@@ -274,7 +274,7 @@ internal static class SweepCommands
 
     private static System.Text.Json.Nodes.JsonObject Summary(Sweep sweep)
     {
-        var json = SweepJson.Of(sweep);
+        var json = SweepJson.From(sweep);
         json.Remove("trials");
         return json;
     }
@@ -283,7 +283,7 @@ internal static class SweepCommands
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.Of(sweep));
+            terminal.WriteJson(SweepJson.From(sweep));
         }
         else
         {

@@ -25,7 +25,7 @@ internal static class TopCommand
             terminal.WriteJson(
                 new JsonObject
                 {
-                    ["sweeps"] = new JsonArray([.. first.Sweeps.Select(sweep => SweepJson.Of(sweep))]),
+                    ["sweeps"] = new JsonArray([.. first.Sweeps.Select(sweep => SweepJson.From(sweep))]),
                     ["devices"] = new JsonArray([.. first.Devices.Select(SweepJson.Message)]),
                     ["warnings"] = new JsonArray([.. first.Warnings.Select(warning => (JsonNode)warning)]),
                 }
@@ -33,7 +33,7 @@ internal static class TopCommand
             return ExitCode.Ok;
         }
 
-        var console = terminal.Console();
+        var console = terminal.CreateConsole();
         if (!terminal.IsInteractive)
         {
             console.Write(first.Render(console.Profile.Width));

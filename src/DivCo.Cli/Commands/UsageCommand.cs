@@ -17,7 +17,7 @@ internal static class UsageCommand
         Deleted = "(deleted)";
 
     /// <summary>Time limit for the server's answer. It's long, because the server has to read the records of all sweeps.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(5);
 
     public static readonly Option<DateOnly?> Since = new("--since")
     {
@@ -50,7 +50,7 @@ internal static class UsageCommand
         var (since, by) = (arguments.GetValue(Since), arguments.GetRequiredValue(By));
         var usage = await connection.Cluster.GetUsageAsync(
             new GetUsageRequest { Since = since?.ToDateTime(TimeOnly.MinValue, DateTimeKind.Utc).ToTimestamp() },
-            deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _patience,
+            deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _timeout,
             cancellationToken: cancel
         );
         var rows = SumBy(by, usage.Entries);

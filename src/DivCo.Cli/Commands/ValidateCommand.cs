@@ -29,7 +29,7 @@ internal static class ValidateCommand
 
         // Check the images even if the networks have errors, to show all errors at once.
         var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
-        var (looked, images) = written.HasUsableDataset
+        var (imageCheckCode, images) = written.HasUsableDataset
             ? await ImageCheck.RunAsync(
                 DatasetPaths.Resolved(written),
                 terminal,
@@ -38,7 +38,7 @@ internal static class ValidateCommand
                 withNamed: !SpecInput.NamesOtherMachine(arguments)
             )
             : (ExitCode.Usage, null);
-        var code = file.Errors.Count == 0 ? looked : ExitCode.Usage;
+        var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
         var complete = code == ExitCode.Ok ? SweepDefaults.Apply(file.Spec) : null;
         if (terminal.Json)
         {
@@ -48,13 +48,13 @@ internal static class ValidateCommand
                 new JsonObject
                 {
                     ["valid"] = code == ExitCode.Ok,
-                    ["errors"] = Findings(file.With(ofImages, []).Errors),
-                    ["warnings"] = Findings(file.Warnings),
+                    ["errors"] = FindingsToJson(file.With(ofImages, []).Errors),
+                    ["warnings"] = FindingsToJson(file.Warnings),
                     ["spec"] = complete is null ? null : SweepJson.Message(complete),
                     ["images"] = images,
                     ["recommended"] = complete is null
                         ? null
-                        : Recommended(
+                        : AdviceToJson(
                             await LocalMachine.RecommendAsync(complete, ServerExecutable.Locate(null), terminal, cancel)
                         ),
                 }
@@ -75,20 +75,20 @@ internal static class ValidateCommand
         }
 
         terminal.Out.WriteLine(
-            $"{complete.Name} is valid: {Search(complete)}, {Display.Count(complete.Resources.Workers, "worker")} each"
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {Display.Count(complete.Resources.Workers, "worker")} each"
         );
         return ExitCode.Ok;
     }
 
     /// <summary>Returns the recommended fields and their values as JSON. With them, the sweep would train faster on this machine.</summary>
-    public static JsonObject Recommended(IEnumerable<SpeedAdvice> advice) =>
+    public static JsonObject AdviceToJson(IEnumerable<SpeedAdvice> advice) =>
         new(advice.Select(one => KeyValuePair.Create(one.Field, JsonSerializer.SerializeToNode(one.Value))));
 
     /// <summary>
     /// Describes the search and the number of trials, such as "random search over tau, at most 20 trials" or "grid search over tau, 4 combinations, so 4
     /// trials".
     /// </summary>
-    private static string Search(SweepSpec complete)
+    private static string DescribeSearch(SweepSpec complete)
     {
         var trials = Display.Count(TrialCount.Maximum(complete), "trial");
         if (complete.Parameters.Count == 0)
@@ -103,7 +103,7 @@ internal static class ValidateCommand
             : $"{search}, at most {trials}";
     }
 
-    private static JsonArray Findings(IEnumerable<Finding> findings) =>
+    private static JsonArray FindingsToJson(IEnumerable<Finding> findings) =>
         new([
             .. findings.Select(finding => new JsonObject
             {

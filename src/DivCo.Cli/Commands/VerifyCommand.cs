@@ -37,7 +37,7 @@ internal static class VerifyCommand
             arguments.GetValue(VerifyArguments.Processes)
         );
         var steps = VerifyPlan.Steps(spec, arguments.GetValue(VerifyArguments.Steps));
-        var errors = VerifyPlan.Errors(spec, counts, kill, processes, steps);
+        var errors = VerifyPlan.FindErrors(spec, counts, kill, processes, steps);
         if (errors.Count > 0)
         {
             errors.ToList().ForEach(terminal.WriteError);
@@ -45,14 +45,14 @@ internal static class VerifyCommand
         }
 
         var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
-        var machine = await LocalMachine.DevicesAsync(
+        var machine = await LocalMachine.ResolveDevicesAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
             executable,
             terminal,
             cancel
         );
         var complete = SweepDefaults.Apply(spec);
-        var runs = VerifyPlan.Runs(counts, kill, processes, steps);
+        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps);
         using var folder = new VerificationFolder(
             arguments.GetValue(VerifyArguments.Results),
             arguments.GetValue(VerifyArguments.Keep)
@@ -90,7 +90,7 @@ internal static class VerifyCommand
         terminal.WriteReport(probe, results, differing);
         if (folder.Kept)
         {
-            terminal.WriteInfo($"checkpoints and logs in {Display.Path(folder.Path)}");
+            terminal.WriteInfo($"checkpoints and logs in {Display.FormatPath(folder.Path)}");
         }
 
         return differing.Count == 0 ? ExitCode.Ok : ExitCode.Failed;

@@ -38,10 +38,10 @@ internal static class WhyCommand
         foreach (
             var (what, text) in ((string, string)[])
                 [
-                    ("parameters", Display.Parameters(trial)),
+                    ("parameters", Display.FormatParameters(trial)),
                     ("chosen", trial.Proposed),
                     ("judged", trial.Judged),
-                    ("reused", Reused(trial)),
+                    ("reused", DescribeReuse(trial)),
                     ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
                 ]
         )
@@ -77,7 +77,7 @@ internal static class WhyCommand
         );
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.Of(sweep));
+            terminal.WriteJson(SweepJson.From(sweep));
             return ExitCode.Ok;
         }
 
@@ -99,7 +99,7 @@ internal static class WhyCommand
         }
     }
 
-    private static string Reused(Trial trial) =>
+    private static string DescribeReuse(Trial trial) =>
         trial.Reused is { } reused
             ? $"{Display.Count(reused.Steps, "step")} of {reused.TrialId}, which has the same settings, data and hardware class; to train them again, submit the sweep with --fresh"
             : "";

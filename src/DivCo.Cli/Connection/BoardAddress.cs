@@ -5,7 +5,7 @@ namespace DivCo.Cli.Connection;
 /// <summary>Gets an address that logs a browser in. It works once, and doesn't contain the user's token.</summary>
 internal static class BoardAddress
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     /// <param name="page">The page to open, such as sweeps/fashion-demo. Empty for the start page.</param>
     /// <returns>
@@ -19,8 +19,8 @@ internal static class BoardAddress
     )
     {
         var handler = new SocketsHttpHandler { UseProxy = false };
-        handler.SslOptions = credentials.Tls() ?? handler.SslOptions;
-        using var client = new HttpClient(handler) { Timeout = _patience };
+        handler.SslOptions = credentials.CreateTlsOptions() ?? handler.SslOptions;
+        using var client = new HttpClient(handler) { Timeout = _timeout };
         using var request = new HttpRequestMessage(HttpMethod.Post, new Uri(server, "login/address"));
         request.Headers.Authorization = credentials.For(server).Token is { } token
             ? new AuthenticationHeaderValue("Bearer", token)

@@ -32,7 +32,7 @@ internal sealed class ClusterConnection : IDisposable
             KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
             UseProxy = false,
         };
-        handler.SslOptions = credentials.Tls() ?? handler.SslOptions;
+        handler.SslOptions = credentials.CreateTlsOptions() ?? handler.SslOptions;
         _channel = GrpcChannel.ForAddress(
             address,
             new GrpcChannelOptions

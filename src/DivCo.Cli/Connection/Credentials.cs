@@ -36,28 +36,28 @@ internal sealed record Credentials(string? Authority, string? Token)
     public Credentials For(Uri server)
     {
         var known = Token is null ? this with { Token = LocalKey.Find(server), IsLocalKey = true } : this;
-        known.RefuseStranger(server);
+        known.ThrowIfUntrustedUser(server);
         return known;
     }
 
-    private void RefuseStranger(Uri server)
+    private void ThrowIfUntrustedUser(Uri server)
     {
         if (
             Token is not null
             && server.IsLoopback
             && server.Scheme == Uri.UriSchemeHttp
-            && PortHolder.FindUntrustedUser(server.Port, IsLocalKey) is { } stranger
+            && PortHolder.FindUntrustedUser(server.Port, IsLocalKey) is { } untrustedUser
         )
         {
             throw new CommandException(
                 ExitCode.Unreachable,
-                $"--server {server}: {stranger} listens on this port, so the token was not sent; start your own server, or give its address"
+                $"--server {server}: {untrustedUser} listens on this port, so the token was not sent; start your own server, or give its address"
             );
         }
     }
 
     /// <summary>Returns TLS options that only trust <see cref="Authority"/>. Null to trust the authorities of the system.</summary>
-    public SslClientAuthenticationOptions? Tls()
+    public SslClientAuthenticationOptions? CreateTlsOptions()
     {
         if (Authority is null)
         {
@@ -91,7 +91,7 @@ internal sealed record Credentials(string? Authority, string? Token)
             ? invoker
             : invoker.Intercept(headers =>
             {
-                RefuseStranger(server);
+                ThrowIfUntrustedUser(server);
                 headers.Add("authorization", $"Bearer {Token}");
                 return headers;
             });

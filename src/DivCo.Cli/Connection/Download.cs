@@ -15,15 +15,15 @@ internal static class Download
     private const int MaxFiles = 100;
 
     /// <summary>Downloads files into a new folder. The folder only gets its name when all files are complete.</summary>
-    public static async Task<IReadOnlyList<DownloadedFile>> FolderAsync(
+    public static async Task<IReadOnlyList<DownloadedFile>> ToNewFolderAsync(
         IAsyncStreamReader<FileChunk> chunks,
         string parent,
         string name,
         CancellationToken cancel
     )
     {
-        var target = Path.Combine(Path.GetFullPath(parent), Checked(name));
-        RefuseExisting(target);
+        var target = Path.Combine(Path.GetFullPath(parent), ValidateName(name));
+        ThrowIfExists(target);
         Directory.CreateDirectory(Path.GetFullPath(parent));
         var partial = $"{target}.partial-{Guid.NewGuid():N}";
         Directory.CreateDirectory(partial);
@@ -40,7 +40,7 @@ internal static class Download
     }
 
     /// <summary>Downloads files into a folder, which may already exist.</summary>
-    public static async Task<IReadOnlyList<DownloadedFile>> FilesAsync(
+    public static async Task<IReadOnlyList<DownloadedFile>> ToFolderAsync(
         IAsyncStreamReader<FileChunk> chunks,
         string folder,
         CancellationToken cancel
@@ -56,7 +56,7 @@ internal static class Download
             foreach (var file in files)
             {
                 var target = Path.Combine(root, Path.GetFileName(file.Path));
-                RefuseExisting(target);
+                ThrowIfExists(target);
                 File.Move(file.Path, target, overwrite: false);
                 placed.Add(file with { Path = target });
             }
@@ -91,7 +91,7 @@ internal static class Download
 
         foreach (var file in files)
         {
-            terminal.Out.WriteLine($"{file.Sha256}  {Display.Path(file.Path)}");
+            terminal.Out.WriteLine($"{file.Sha256}  {Display.FormatPath(file.Path)}");
         }
 
         return ExitCode.Ok;
@@ -108,7 +108,7 @@ internal static class Download
         while (more)
         {
             var first = chunks.Current;
-            var path = Path.Combine(folder, Checked(first.File));
+            var path = Path.Combine(folder, ValidateName(first.File));
             if (files.Count == MaxFiles || File.Exists(path))
             {
                 throw new CommandException(
@@ -156,7 +156,7 @@ internal static class Download
     }
 
     /// <summary>Returns the name if it's safe. Throws if a server sends a path instead of a name, because the path could lead to another folder.</summary>
-    private static string Checked(string name) =>
+    private static string ValidateName(string name) =>
         name.Length is > 0 and <= 200
         && name is not ("." or "..")
         && !name.Any(character => character is '/' or '\\' || char.IsControl(character))
@@ -166,13 +166,13 @@ internal static class Download
                 $"the server sent an invalid file name: '{Violation.Shorten(name)}'"
             );
 
-    private static void RefuseExisting(string path)
+    private static void ThrowIfExists(string path)
     {
         if (Path.Exists(path))
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"{Display.Path(path)} already exists; remove it, or choose another folder with --to"
+                $"{Display.FormatPath(path)} already exists; remove it, or choose another folder with --to"
             );
         }
     }

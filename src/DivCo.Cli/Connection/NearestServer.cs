@@ -10,7 +10,7 @@ namespace DivCo.Cli.Connection;
 /// </summary>
 internal static class NearestServer
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(300);
 
     /// <param name="usual">The default address, on which <c>divco serve</c> listens.</param>
     public static ClusterConnection Connect(string results, Uri usual, Credentials credentials)
@@ -69,7 +69,7 @@ internal static class NearestServer
         using var socket = new TcpClient();
         try
         {
-            return socket.ConnectAsync(address.Host, address.Port).Wait(_patience) && socket.Connected;
+            return socket.ConnectAsync(address.Host, address.Port).Wait(_timeout) && socket.Connected;
         }
         catch (AggregateException)
         {

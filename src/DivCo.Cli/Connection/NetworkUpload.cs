@@ -11,7 +11,7 @@ namespace DivCo.Cli.Connection;
 internal static class NetworkUpload
 {
     private const int ChunkBytes = 1 << 20;
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(10);
 
     /// <returns>The spec with the SHA-256 of each file instead of its path.</returns>
     /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
@@ -49,7 +49,7 @@ internal static class NetworkUpload
             file.Position = 0;
             using var call = connection.Networks.Upload(
                 new CallOptions(
-                    deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _patience,
+                    deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _timeout,
                     cancellationToken: cancel
                 )
             );

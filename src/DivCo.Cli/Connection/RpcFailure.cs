@@ -38,7 +38,7 @@ internal static class RpcFailure
             );
         }
 
-        return Code(failure);
+        return GetExitCode(failure);
     }
 
     /// <summary>Returns why a call failed: a message of the server, or of the operating system, such as "Connection refused".</summary>
@@ -54,7 +54,7 @@ internal static class RpcFailure
     private static bool HasNotConnected(RpcException failure) =>
         failure is { StatusCode: StatusCode.Cancelled, Status.DebugException: OperationCanceledException };
 
-    private static ExitCode Code(RpcException failure) =>
+    private static ExitCode GetExitCode(RpcException failure) =>
         failure.StatusCode switch
         {
             StatusCode.NotFound => ExitCode.NotFound,

@@ -11,12 +11,12 @@ namespace DivCo.Cli.Connection;
 /// nothing has changed. A state that was already returned is skipped.
 /// </summary>
 /// <param name="addresses">Returns the addresses of the servers that are running at the moment.</param>
-/// <param name="patience">Gives up if no server has answered for this long.</param>
+/// <param name="timeout">Gives up if no server has answered for this long.</param>
 internal sealed class SweepFollower(
     string sweepId,
     Func<IReadOnlyList<Uri>> addresses,
     Credentials credentials,
-    TimeSpan patience,
+    TimeSpan timeout,
     TimeProvider time
 )
 {
@@ -63,15 +63,15 @@ internal sealed class SweepFollower(
 
             if (_silentSince is null)
             {
-                Report?.Invoke($"no server answers ({Reason}); retrying for {patience.TotalSeconds} s");
+                Report?.Invoke($"no server answers ({Reason}); retrying for {timeout.TotalSeconds} s");
                 _silentSince = time.GetTimestamp();
             }
 
-            if (time.GetElapsedTime(_silentSince.Value) > patience)
+            if (time.GetElapsedTime(_silentSince.Value) > timeout)
             {
                 throw new CommandException(
                     ExitCode.Unreachable,
-                    $"no server answered for {patience.TotalSeconds} s while watching {sweepId}: {Reason}"
+                    $"no server answered for {timeout.TotalSeconds} s while watching {sweepId}: {Reason}"
                 );
             }
 

@@ -23,10 +23,10 @@ internal static class ForegroundProcess
         catch (OperationCanceledException)
         {
             Signals.Terminate(process.Id);
-            using var patience = new CancellationTokenSource(ShutdownTimeout);
+            using var timeout = new CancellationTokenSource(ShutdownTimeout);
             try
             {
-                await process.WaitForExitAsync(patience.Token);
+                await process.WaitForExitAsync(timeout.Token);
             }
             catch (OperationCanceledException)
             {

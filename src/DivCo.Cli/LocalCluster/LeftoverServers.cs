@@ -11,7 +11,7 @@ namespace DivCo.Cli.LocalCluster;
 /// </summary>
 internal static class LeftoverServers
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Waits until no server on this machine uses the results folder.</summary>
@@ -20,7 +20,7 @@ internal static class LeftoverServers
     public static async Task WaitForExitAsync(
         string results,
         string instead,
-        Action<string> say,
+        Action<string> log,
         CancellationToken cancel
     )
     {
@@ -28,7 +28,7 @@ internal static class LeftoverServers
         for (var isAnnounced = false; Find(results) is { Count: > 0 } left; isAnnounced = true)
         {
             var processes = $"process {string.Join(", ", left.Select(server => server.Id))}";
-            if (left.Any(server => !server.IsOrphan) || System.Diagnostics.Stopwatch.GetElapsedTime(start) > Patience)
+            if (left.Any(server => !server.IsOrphan) || System.Diagnostics.Stopwatch.GetElapsedTime(start) > Timeout)
             {
                 throw new CommandException(
                     ExitCode.Usage,
@@ -38,7 +38,7 @@ internal static class LeftoverServers
 
             if (!isAnnounced)
             {
-                say($"waiting for the servers of an earlier run to end ({processes})");
+                log($"waiting for the servers of an earlier run to end ({processes})");
             }
 
             await Task.Delay(Poll, cancel);

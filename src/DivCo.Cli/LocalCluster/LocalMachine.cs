@@ -12,13 +12,13 @@ namespace DivCo.Cli.LocalCluster;
 internal static class LocalMachine
 {
     private const string Driver = "libcuda.so.1";
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
     /// <summary>
     /// Returns the devices that a choice such as <c>gpu</c> selects on this machine. Runs divco-server only if the choice may include GPUs.
     /// </summary>
     /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used. The message says why.</exception>
-    public static async Task<DeviceChoice> DevicesAsync(
+    public static async Task<DeviceChoice> ResolveDevicesAsync(
         DeviceChoice choice,
         string executable,
         Terminal terminal,
@@ -30,7 +30,7 @@ internal static class LocalMachine
             return choice.Resolve(0, Environment.ProcessorCount);
         }
 
-        var (gpus, unusable) = await GpusAsync(executable, cancel);
+        var (gpus, unusable) = await CountGpusAsync(executable, cancel);
         if (unusable is not null && choice.NeedsGpus)
         {
             throw new CommandException(
@@ -67,7 +67,7 @@ internal static class LocalMachine
             return NativeLibrary.TryLoad(Driver, out _) ? null : false;
         }
 
-        return (await DevicesAsync(DeviceChoice.All, executable, terminal, cancel)).Gpus.Count > 0;
+        return (await ResolveDevicesAsync(DeviceChoice.All, executable, terminal, cancel)).Gpus.Count > 0;
     }
 
     /// <summary>
@@ -82,7 +82,7 @@ internal static class LocalMachine
         CancellationToken cancel
     ) => await HasGpusAsync(executable, terminal, cancel) is { } hasGpus ? SpeedAdvice.For(complete, hasGpus) : [];
 
-    private static async Task<(int Gpus, string? Unusable)> GpusAsync(string executable, CancellationToken cancel)
+    private static async Task<(int Gpus, string? Unusable)> CountGpusAsync(string executable, CancellationToken cancel)
     {
         using var process = Process.Start(
             new ProcessStartInfo(executable, ["devices", "--output", "json"])
@@ -91,15 +91,15 @@ internal static class LocalMachine
                 RedirectStandardError = true,
             }
         )!;
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        patience.CancelAfter(_patience);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        timeout.CancelAfter(_timeout);
         try
         {
             var (output, errors) = (
-                process.StandardOutput.ReadToEndAsync(patience.Token),
-                process.StandardError.ReadToEndAsync(patience.Token)
+                process.StandardOutput.ReadToEndAsync(timeout.Token),
+                process.StandardError.ReadToEndAsync(timeout.Token)
             );
-            await process.WaitForExitAsync(patience.Token);
+            await process.WaitForExitAsync(timeout.Token);
             using var answer = process.ExitCode == 0 ? JsonDocument.Parse(await output) : null;
             return answer is not null
                 ? (
@@ -113,7 +113,7 @@ internal static class LocalMachine
             process.Kill(entireProcessTree: true);
             return (
                 0,
-                $"'{executable} devices' did not answer within {_patience.TotalSeconds} s: the GPU driver may hang, check it with nvidia-smi"
+                $"'{executable} devices' did not answer within {_timeout.TotalSeconds} s: the GPU driver may hang, check it with nvidia-smi"
             );
         }
     }

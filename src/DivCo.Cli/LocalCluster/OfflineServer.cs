@@ -39,8 +39,8 @@ internal static class OfflineServer
             }
 
             await Task.WhenAll(
-                PassOnAsync(process.StandardOutput, output, cancel),
-                PassOnAsync(process.StandardError, error, cancel),
+                ForwardLinesAsync(process.StandardOutput, output, cancel),
+                ForwardLinesAsync(process.StandardError, error, cancel),
                 process.WaitForExitAsync(cancel)
             );
             return process.ExitCode == 0 ? ExitCode.Ok
@@ -76,7 +76,7 @@ internal static class OfflineServer
         }
     }
 
-    private static async Task PassOnAsync(StreamReader from, Action<string> to, CancellationToken cancel)
+    private static async Task ForwardLinesAsync(StreamReader from, Action<string> to, CancellationToken cancel)
     {
         while (await from.ReadLineAsync(cancel) is { } line)
         {

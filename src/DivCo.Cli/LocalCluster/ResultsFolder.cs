@@ -21,8 +21,8 @@ internal sealed class ResultsFolder : IDisposable
         Path = System.IO.Path.GetFullPath(path);
         try
         {
-            Directory.CreateDirectory(Below("logs"));
-            Directory.CreateDirectory(Below("run"));
+            Directory.CreateDirectory(PathOf("logs"));
+            Directory.CreateDirectory(PathOf("run"));
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -31,35 +31,35 @@ internal sealed class ResultsFolder : IDisposable
 
         try
         {
-            _lock = new FileStream(Below("run.lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
-            File.WriteAllText(Below(Holder), $"process {Environment.ProcessId} on {Environment.MachineName}");
+            _lock = new FileStream(PathOf("run.lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            File.WriteAllText(PathOf(Holder), $"process {Environment.ProcessId} on {Environment.MachineName}");
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
             _lock?.Dispose();
-            var holder = File.Exists(Below(Holder)) ? $" ({File.ReadAllText(Below(Holder))})" : "";
+            var holder = File.Exists(PathOf(Holder)) ? $" ({File.ReadAllText(PathOf(Holder))})" : "";
             throw new CommandException(
                 ExitCode.Usage,
                 $"--results {path}: another divco run uses this folder{holder}, or it cannot be written ({failure.Message}); "
-                    + $"wait until it ends, or use another folder: --results {FreeNameLike(path)}"
+                    + $"wait until it ends, or use another folder: --results {FindUnusedName(path)}"
             );
         }
     }
 
     public string Path { get; }
 
-    public string Log(string server) => System.IO.Path.Combine(Below("logs"), server + ".log");
+    public string Log(string server) => System.IO.Path.Combine(PathOf("logs"), server + ".log");
 
-    public string ReadyFile(string server) => System.IO.Path.Combine(Below("run"), server + ".json");
+    public string ReadyFile(string server) => System.IO.Path.Combine(PathOf("run"), server + ".json");
 
     public void Dispose() => _lock.Dispose();
 
     /// <summary>Returns the first unused name of results-2, results-3 and so on.</summary>
-    private static string FreeNameLike(string path) =>
+    private static string FindUnusedName(string path) =>
         Enumerable
             .Range(2, int.MaxValue - 2)
             .Select(number => $"{System.IO.Path.TrimEndingDirectorySeparator(path)}-{number}")
             .First(name => !System.IO.Path.Exists(name));
 
-    private string Below(string name) => System.IO.Path.Combine(Path, ".divco", name);
+    private string PathOf(string name) => System.IO.Path.Combine(Path, ".divco", name);
 }

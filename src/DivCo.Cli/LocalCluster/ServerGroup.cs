@@ -19,10 +19,10 @@ internal sealed class ServerGroup : IAsyncDisposable
     private readonly CancellationTokenSource _gaveUp = new();
     private readonly ConcurrentDictionary<string, Uri> _addresses = [];
     private readonly List<Task> _supervisors = [];
-    private readonly Action<string> _say;
-    private int _deaths;
+    private readonly Action<string> _log;
+    private int _crashes;
 
-    private ServerGroup(Action<string> say) => _say = say;
+    private ServerGroup(Action<string> log) => _log = log;
 
     /// <summary>API addresses of the running servers, ordered by server name.</summary>
     public IReadOnlyList<Uri> Addresses =>
@@ -34,7 +34,7 @@ internal sealed class ServerGroup : IAsyncDisposable
     public ServerEndedException? Failure { get; private set; }
 
     /// <summary>Counts how often a server has crashed and was restarted.</summary>
-    public int Deaths => Volatile.Read(ref _deaths);
+    public int Crashes => Volatile.Read(ref _crashes);
 
     /// <summary>
     /// True to kill the servers at the end instead of shutting them down. That's faster, but the servers lose everything that they haven't saved.
@@ -45,11 +45,11 @@ internal sealed class ServerGroup : IAsyncDisposable
     /// <exception cref="CommandException">A server couldn't start. All other servers are then stopped too.</exception>
     public static async Task<ServerGroup> StartAsync(
         IReadOnlyList<LocalServerOptions> servers,
-        Action<string> say,
+        Action<string> log,
         CancellationToken cancel
     )
     {
-        var group = new ServerGroup(say);
+        var group = new ServerGroup(log);
         try
         {
             var first = servers
@@ -98,30 +98,30 @@ internal sealed class ServerGroup : IAsyncDisposable
     /// </summary>
     private async Task SuperviseAsync(LocalServerOptions server, TaskCompletionSource firstReady)
     {
-        var deaths = new List<TimeSpan>();
+        var crashTimes = new List<TimeSpan>();
         var clock = Stopwatch.StartNew();
         try
         {
             while (true)
             {
                 var ended = await RunAsync(server, firstReady);
-                deaths.Add(clock.Elapsed);
+                crashTimes.Add(clock.Elapsed);
                 if (!firstReady.Task.IsCompletedSuccessfully)
                 {
                     throw ended;
                 }
 
-                if (!RestartPolicy.Allows(deaths))
+                if (!RestartPolicy.Allows(crashTimes))
                 {
                     throw new ServerEndedException(
-                        $"server {server.Name} died {RestartPolicy.MaxDeaths} times within {RestartPolicy.Window.TotalSeconds} s and isn't restarted; last error: {ended.Message}",
+                        $"server {server.Name} died {RestartPolicy.MaxCrashes} times within {RestartPolicy.Window.TotalSeconds} s and isn't restarted; last error: {ended.Message}",
                         ended.ExitCode
                     );
                 }
 
-                Interlocked.Increment(ref _deaths);
+                Interlocked.Increment(ref _crashes);
                 server = server with { KillPoint = null };
-                _say($"{ended.Message.Split('\n')[0]}; restarting it");
+                _log($"{ended.Message.Split('\n')[0]}; restarting it");
             }
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested) { }
@@ -166,11 +166,11 @@ internal sealed class ServerGroup : IAsyncDisposable
 /// <summary>Decides whether to restart a server that has crashed. If it crashes again and again, restarting it doesn't help.</summary>
 internal static class RestartPolicy
 {
-    public const int MaxDeaths = 5;
+    public const int MaxCrashes = 5;
 
     public static readonly TimeSpan Window = TimeSpan.FromMinutes(1);
 
-    /// <param name="deaths">Times of all crashes, measured from the same start. The last one has just happened.</param>
-    public static bool Allows(IReadOnlyList<TimeSpan> deaths) =>
-        deaths.Count(death => death > deaths[^1] - Window) < MaxDeaths;
+    /// <param name="crashTimes">Times of all crashes, measured from the same start. The last one has just happened.</param>
+    public static bool Allows(IReadOnlyList<TimeSpan> crashTimes) =>
+        crashTimes.Count(crash => crash > crashTimes[^1] - Window) < MaxCrashes;
 }

@@ -111,7 +111,7 @@ internal sealed class ServerProcess : IDisposable
         {
             if (_process.HasExited)
             {
-                throw Ended(
+                throw CreateEndedException(
                     $"server {_options.Name} exited with code {_process.ExitCode} while starting",
                     _process.ExitCode
                 );
@@ -126,20 +126,23 @@ internal sealed class ServerProcess : IDisposable
             await Task.Delay(Poll, cancel);
         }
 
-        throw Ended($"server {_options.Name} was not ready after {ReadyTimeout.TotalSeconds} s", (int)ExitCode.Failed);
+        throw CreateEndedException(
+            $"server {_options.Name} was not ready after {ReadyTimeout.TotalSeconds} s",
+            (int)ExitCode.Failed
+        );
     }
 
     /// <summary>Waits until the process has exited, and returns the reason.</summary>
     public async Task<ServerEndedException> WaitForExitAsync(CancellationToken cancel)
     {
         await _process.WaitForExitAsync(cancel);
-        return Ended($"server {_options.Name} exited with code {_process.ExitCode}", _process.ExitCode);
+        return CreateEndedException($"server {_options.Name} exited with code {_process.ExitCode}", _process.ExitCode);
     }
 
     /// <summary>Sends SIGTERM to the server. If it's still running after the grace period, kills it.</summary>
     public async Task StopAsync(TimeSpan grace)
     {
-        using var patience = new CancellationTokenSource(grace);
+        using var timeout = new CancellationTokenSource(grace);
         try
         {
             if (!_process.HasExited)
@@ -147,7 +150,7 @@ internal sealed class ServerProcess : IDisposable
                 Signals.Terminate(_process.Id);
             }
 
-            await _process.WaitForExitAsync(patience.Token);
+            await _process.WaitForExitAsync(timeout.Token);
         }
         catch (OperationCanceledException)
         {
@@ -158,14 +161,14 @@ internal sealed class ServerProcess : IDisposable
 
     public void Dispose() => _process.Dispose();
 
-    private ServerEndedException Ended(string what, int exitCode)
+    private ServerEndedException CreateEndedException(string what, int exitCode)
     {
-        var said = LastLines();
-        return new($"{what}; log: {_options.LogFile}{(said.Length > 0 ? "\n" + said : "")}", exitCode);
+        var lastLines = ReadLastLogLines();
+        return new($"{what}; log: {_options.LogFile}{(lastLines.Length > 0 ? "\n" + lastLines : "")}", exitCode);
     }
 
     /// <summary>Returns the last lines that this process wrote to the log, indented for an error message.</summary>
-    private string LastLines()
+    private string ReadLastLogLines()
     {
         const int MaxLines = 12;
         const int MaxBytes = 8192;

@@ -11,14 +11,14 @@ internal static class DeviceAssignment
     /// Returns the number of devices to use for a sweep: enough for all trials that train at the same time, but not more than the machine has. If the
     /// machine has too few for a single trial, returns the number that this trial needs.
     /// </summary>
-    public static int Usable(int workers, int concurrentTrials, int devices) =>
+    public static int CountUsable(int workers, int concurrentTrials, int devices) =>
         (int)Math.Min(Math.Min((long)workers * concurrentTrials, Math.Max(devices, workers)), DeviceChoice.MaxDevices);
 
     /// <summary>Returns the number of devices that <c>divco run</c> uses for a sweep if the user doesn't name any.</summary>
     /// <param name="spec">The spec with its defaults.</param>
     /// <param name="devices">Number of devices that the machine has.</param>
-    public static int Usable(SweepSpec spec, int devices) =>
-        Usable(spec.Resources.Workers, Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec)), devices);
+    public static int CountUsable(SweepSpec spec, int devices) =>
+        CountUsable(spec.Resources.Workers, Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec)), devices);
 
     /// <summary>
     /// Gives each process the same number of devices, so that all processes together have at least <paramref name="count"/>. Processes only share a

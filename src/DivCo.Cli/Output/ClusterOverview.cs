@@ -45,7 +45,7 @@ internal sealed record ClusterOverview(
             ),
             .. Warnings.Select(warning => new Text($"warning: {warning}", new Style(Color.Yellow))),
             .. Table(
-                SweepTables.Columns("sweep", "state", "done", "left", "trials"),
+                SweepTables.CreateColumns("sweep", "state", "done", "left", "trials"),
                 Sweeps
                     .Select(sweep => (sweep, SweepEstimate.Create(sweep)))
                     .Select(one =>
@@ -67,7 +67,7 @@ internal sealed record ClusterOverview(
                             one.Trial.Id,
                             SweepTables.StateOf(one.Trial),
                             $"{one.Trial.Step}/{one.Trial.Steps}",
-                            Display.Format(Display.TimeLeft(one.Trial, one.Sweep.Spec)),
+                            Display.Format(Display.EstimateTimeLeft(one.Trial, one.Sweep.Spec)),
                             Terminal.FormatNumber(one.Trial.Metric(MetricNames.SamplesPerS)),
                             Terminal.FormatNumber(one.Trial.Metric(MetricNames.LossG)),
                             $"{one.Trial.Epoch}",
@@ -77,7 +77,7 @@ internal sealed record ClusterOverview(
                 )
             ),
             .. Table(
-                SweepTables.Columns("device", "trial", "hardware class"),
+                SweepTables.CreateColumns("device", "trial", "hardware class"),
                 Devices.Select(device =>
                     (IReadOnlyList<Cell>)[device.Id, Display.FormatUse(device), device.HardwareClass]
                 )

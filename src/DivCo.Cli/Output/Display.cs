@@ -31,7 +31,7 @@ internal static class Display
             _ => "-",
         };
 
-    public static string Parameters(Trial trial) =>
+    public static string FormatParameters(Trial trial) =>
         string.Join(
             " ",
             trial
@@ -43,7 +43,7 @@ internal static class Display
         trial.Metrics.TryGetValue(name, out var value) ? value : null;
 
     /// <summary>Estimates how long a trial still has to train, from its current speed. Null if it isn't training, or if its speed isn't known.</summary>
-    public static TimeSpan? TimeLeft(Trial trial, SweepSpec? spec)
+    public static TimeSpan? EstimateTimeLeft(Trial trial, SweepSpec? spec)
     {
         var batch = trial.Parameters.TryGetValue("batch_size", out var drawn)
             ? drawn.NumberValue
@@ -67,13 +67,13 @@ internal static class Display
         && !(Environment.GetEnvironmentVariable("PATH") ?? "")
             .Split(System.IO.Path.PathSeparator)
             .Contains(System.IO.Path.GetDirectoryName(here))
-            ? Path(here) is var path && path.Contains('/', StringComparison.Ordinal)
+            ? FormatPath(here) is var path && path.Contains('/', StringComparison.Ordinal)
                 ? path
                 : $"./{path}"
             : "divco";
 
     /// <summary>Returns the relative path from the current folder if it's shorter. Otherwise, returns the path unchanged.</summary>
-    public static string Path(string path)
+    public static string FormatPath(string path)
     {
         var relative = System.IO.Path.IsPathRooted(path)
             ? System.IO.Path.GetRelativePath(Environment.CurrentDirectory, path)

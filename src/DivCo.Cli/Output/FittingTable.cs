@@ -23,24 +23,28 @@ internal static class FittingTable
     /// <param name="rows">Rows with one cell for each column.</param>
     public static Table Create(IReadOnlyList<Column> columns, IReadOnlyList<IReadOnlyList<Cell>> rows, int width)
     {
-        var widths = Widths(columns, rows, width);
+        var widths = ComputeWidths(columns, rows, width);
         var table = new Table { Border = TableBorder.Simple };
         var shown = Enumerable.Range(0, columns.Count).Where(i => widths[i] > 0).ToList();
         foreach (var i in shown)
         {
-            table.AddColumn(new TableColumn(new Text(Cut(columns[i].Heading, widths[i]))) { NoWrap = true });
+            table.AddColumn(new TableColumn(new Text(Truncate(columns[i].Heading, widths[i]))) { NoWrap = true });
         }
 
         foreach (var row in rows)
         {
-            table.AddRow(shown.Select(i => new Text(Cut(row[i].Text, widths[i]), new Style(row[i].Colour))));
+            table.AddRow(shown.Select(i => new Text(Truncate(row[i].Text, widths[i]), new Style(row[i].Colour))));
         }
 
         return table;
     }
 
     /// <summary>Returns the width of each column without its border. 0 means that the column is hidden.</summary>
-    internal static int[] Widths(IReadOnlyList<Column> columns, IReadOnlyList<IReadOnlyList<Cell>> rows, int width)
+    internal static int[] ComputeWidths(
+        IReadOnlyList<Column> columns,
+        IReadOnlyList<IReadOnlyList<Cell>> rows,
+        int width
+    )
     {
         var widths = new int[columns.Count];
         var left = width - 1;
@@ -62,5 +66,5 @@ internal static class FittingTable
         return widths;
     }
 
-    private static string Cut(string text, int width) => text.Length <= width ? text : text[..(width - 1)] + "…";
+    private static string Truncate(string text, int width) => text.Length <= width ? text : text[..(width - 1)] + "…";
 }

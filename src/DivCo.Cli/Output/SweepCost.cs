@@ -88,7 +88,7 @@ internal sealed record SweepCost(
         var (trials, workers, steps) = (SweepEstimate.CountPlannedTrials(spec), spec.Resources.Workers, Steps(spec));
         var atOnce = Math.Min(Math.Min(devices / workers, spec.Limits.MaxConcurrent), trials);
         var (share, ground) = spec.EarlyTerminate is { } rule
-            ? StoppingRules.Of(rule.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
+            ? StoppingRules.Get(rule.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
             : (1.0, "");
         var whole = steps * cost.StepSeconds / workers;
 

@@ -23,7 +23,7 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
 
         // Estimate the time of a full trial from the running trials.
         var running = trials
-            .Select(trial => (Left: Display.TimeLeft(trial, sweep.Spec), Share: 1 - ShareDone(trial)))
+            .Select(trial => (Left: Display.EstimateTimeLeft(trial, sweep.Spec), Share: 1 - ShareDone(trial)))
             .Where(one => one.Left is not null && one.Share > 0)
             .ToList();
         if (running.Count == 0)
@@ -38,7 +38,7 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
     }
 
     /// <summary>Returns a progress bar of <paramref name="length"/> characters.</summary>
-    public string Bar(int length)
+    public string RenderBar(int length)
     {
         var filled = (int)Math.Round(Math.Clamp(Share, 0, 1) * length);
         return new string('━', filled) + new string('─', length - filled);

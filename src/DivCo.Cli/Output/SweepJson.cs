@@ -11,7 +11,7 @@ internal static class SweepJson
 {
     private static readonly JsonFormatter Wire = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
 
-    public static JsonObject Of(Sweep sweep, bool withSpec = false)
+    public static JsonObject From(Sweep sweep, bool withSpec = false)
     {
         var json = new JsonObject
         {
@@ -25,7 +25,7 @@ internal static class SweepJson
             ["time_spent"] = Message(sweep.Status?.TimeSpent),
             ["results"] = NullIfEmpty(sweep.Status?.Results),
             ["best"] = NullIfEmpty(sweep.Status?.Best),
-            ["trials"] = new JsonArray([.. (sweep.Status?.Trials ?? []).Select(Of)]),
+            ["trials"] = new JsonArray([.. (sweep.Status?.Trials ?? []).Select(From)]),
         };
         if (withSpec)
         {
@@ -35,14 +35,14 @@ internal static class SweepJson
         return json;
     }
 
-    public static JsonObject Of(Trial trial) =>
+    public static JsonObject From(Trial trial) =>
         new()
         {
             ["id"] = trial.Id,
             ["parameters"] = new JsonObject(
                 trial
                     .Parameters.OrderBy(drawn => drawn.Key, StringComparer.Ordinal)
-                    .Select(drawn => KeyValuePair.Create(drawn.Key, Of(drawn.Value)))
+                    .Select(drawn => KeyValuePair.Create(drawn.Key, From(drawn.Value)))
             ),
             ["state"] = Display.Format(trial.State),
             ["reason"] = trial.Reason,
@@ -67,7 +67,7 @@ internal static class SweepJson
                 },
         };
 
-    public static JsonObject Of(MetricsReport report) =>
+    public static JsonObject From(MetricsReport report) =>
         new()
         {
             ["step"] = report.Step,
@@ -115,7 +115,7 @@ internal static class SweepJson
 
     public static string? NullIfEmpty(string? text) => string.IsNullOrEmpty(text) ? null : text;
 
-    private static JsonNode? Of(Value value) =>
+    private static JsonNode? From(Value value) =>
         value.KindCase switch
         {
             Value.KindOneofCase.NumberValue when double.IsFinite(value.NumberValue) => value.NumberValue,

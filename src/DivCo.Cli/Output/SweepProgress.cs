@@ -15,7 +15,7 @@ internal static class SweepProgress
         {
             await foreach (var sweep in revisions)
             {
-                foreach (var line in SweepEvents.Between(last, sweep))
+                foreach (var line in SweepEvents.Diff(last, sweep))
                 {
                     terminal.WriteInfo(line);
                 }
@@ -30,7 +30,7 @@ internal static class SweepProgress
         {
             await foreach (var sweep in revisions)
             {
-                draw(SweepTables.Progress(sweep, console.Profile.Width, console.Profile.Height));
+                draw(SweepTables.RenderProgress(sweep, console.Profile.Width, console.Profile.Height));
                 last = sweep;
             }
         });
@@ -41,11 +41,11 @@ internal static class SweepProgress
 /// <summary>Events between two revisions of a sweep, one line each.</summary>
 internal static class SweepEvents
 {
-    public static IEnumerable<string> Between(Sweep? before, Sweep after)
+    public static IEnumerable<string> Diff(Sweep? before, Sweep after)
     {
         if (before?.Status?.State != after.Status.State || before.Status.Reason != after.Status.Reason)
         {
-            yield return $"{after.Id} {Display.Format(after.Status.State)}{Reason(after.Status.Reason)}";
+            yield return $"{after.Id} {Display.Format(after.Status.State)}{FormatReason(after.Status.Reason)}";
         }
 
         var known = before?.Status?.Trials.ToDictionary(trial => trial.Id) ?? [];
@@ -54,13 +54,14 @@ internal static class SweepEvents
             var previous = known.GetValueOrDefault(trial.Id);
             if (previous is null || previous.State != trial.State || previous.Reason != trial.Reason)
             {
-                var drawn = previous is null && trial.Parameters.Count > 0 ? $" [{Display.Parameters(trial)}]" : "";
-                yield return $"{trial.Id} {Display.Format(trial.State)}{drawn}{Reason(trial.Reason)}";
+                var drawn =
+                    previous is null && trial.Parameters.Count > 0 ? $" [{Display.FormatParameters(trial)}]" : "";
+                yield return $"{trial.Id} {Display.Format(trial.State)}{drawn}{FormatReason(trial.Reason)}";
             }
 
             if (trial.Step > 0 && trial.Step != (previous?.Step ?? 0))
             {
-                yield return Progress(trial, after.Spec);
+                yield return FormatProgress(trial, after.Spec);
             }
 
             // Report a checkpoint when it's written, and again when its evaluation has added metrics.
@@ -72,24 +73,24 @@ internal static class SweepEvents
                 )
             )
             {
-                yield return $"{trial.Id} checkpoint {Display.Path(checkpoint.Path)} {MetricNames.Diversity} {Terminal.FormatNumber(Diversity(checkpoint))}{Figures(checkpoint)}";
+                yield return $"{trial.Id} checkpoint {Display.FormatPath(checkpoint.Path)} {MetricNames.Diversity} {Terminal.FormatNumber(Diversity(checkpoint))}{FormatMetrics(checkpoint)}";
             }
         }
     }
 
-    private static string Progress(Trial trial, SweepSpec? spec)
+    private static string FormatProgress(Trial trial, SweepSpec? spec)
     {
         var metrics = MetricNames
             .All.Where(name =>
                 name != MetricNames.Diversity && !MetricNames.IsEvaluated(name) && trial.Metrics.ContainsKey(name)
             )
             .Select(name => $" {name} {Terminal.FormatNumber(trial.Metric(name))}");
-        var left = Display.TimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
+        var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
         return $"{trial.Id} step {trial.Step}/{trial.Steps}{string.Concat(metrics)}{left}";
     }
 
     /// <summary>Returns the evaluation metrics of a checkpoint. Empty if the checkpoint wasn't evaluated.</summary>
-    private static string Figures(Checkpoint checkpoint) =>
+    private static string FormatMetrics(Checkpoint checkpoint) =>
         string.Concat(
             MetricNames
                 .All.Where(name => MetricNames.IsEvaluated(name) && checkpoint.Metrics.ContainsKey(name))
@@ -99,5 +100,5 @@ internal static class SweepEvents
     private static double? Diversity(Checkpoint checkpoint) =>
         checkpoint.Metrics.TryGetValue(MetricNames.Diversity, out var value) ? value : null;
 
-    private static string Reason(string reason) => reason.Length == 0 ? "" : $": {reason}";
+    private static string FormatReason(string reason) => reason.Length == 0 ? "" : $": {reason}";
 }

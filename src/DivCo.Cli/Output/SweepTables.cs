@@ -14,13 +14,13 @@ internal static class SweepTables
     private const int UsualHeight = 24;
 
     /// <summary>Returns the live view of a sweep: its progress, and as many trials as fit on the screen, running ones first.</summary>
-    public static IRenderable Progress(Sweep sweep, int width, int height)
+    public static IRenderable RenderProgress(Sweep sweep, int width, int height)
     {
         string[] metrics =
         [
             MetricNames.LossG,
             MetricNames.LossD,
-            .. Terms(sweep),
+            .. GetLossNames(sweep),
             MetricNames.Diversity,
             MetricNames.SamplesPerS,
         ];
@@ -59,17 +59,17 @@ internal static class SweepTables
                         Index(trial),
                         StateOf(trial),
                         $"{trial.Step}/{trial.Steps}",
-                        Display.Format(Display.TimeLeft(trial, sweep.Spec)),
-                        Value(trial, best, sweep),
-                        Display.Parameters(trial),
-                        .. metrics.Where(name => name != best).Select(name => (Cell)Metric(trial, name)),
+                        Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec)),
+                        CreateValueCell(trial, best, sweep),
+                        Display.FormatParameters(trial),
+                        .. metrics.Where(name => name != best).Select(name => (Cell)FormatMetric(trial, name)),
                     ]
             )
             .ToList();
         var hidden = sweep.Status.Trials.Count - shown.Count;
         return new Rows([
             new Text($"{sweep.Id} {Display.Format(sweep.Status.State)}  {sweep.Status.Reason}"),
-            new Text(Overall(sweep, Math.Min(30, width / 3))),
+            new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
             FittingTable.Create(columns, rows, width),
             .. hidden > 0 ? (IRenderable[])[new Text($"and {Display.Count(hidden, "more trial")}")] : [],
             .. reasons,
@@ -77,13 +77,13 @@ internal static class SweepTables
     }
 
     /// <summary>Returns the progress bar, the share that is done and the remaining time.</summary>
-    private static string Overall(Sweep sweep, int length)
+    private static string FormatOverallProgress(Sweep sweep, int length)
     {
         var estimate = SweepEstimate.Create(sweep);
         var left = estimate.Left is { } time ? $"  about {Display.Format(time)} left" : "";
         return string.Create(
             System.Globalization.CultureInfo.InvariantCulture,
-            $"{estimate.Bar(length)} {estimate.Share:P0}{left}  {sweep.Status.Trials.Count} of {Display.Count(estimate.Trials, "trial")} started"
+            $"{estimate.RenderBar(length)} {estimate.Share:P0}{left}  {sweep.Status.Trials.Count} of {Display.Count(estimate.Trials, "trial")} started"
         );
     }
 
@@ -96,7 +96,7 @@ internal static class SweepTables
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.Of(sweep));
+            terminal.WriteJson(SweepJson.From(sweep));
         }
         else
         {
@@ -111,7 +111,7 @@ internal static class SweepTables
     /// <param name="onlyBest">True to list the checkpoint and the picture of the best trial only.</param>
     public static void WriteSummary(this Terminal terminal, Sweep sweep, bool onlyBest = false)
     {
-        var console = terminal.Console();
+        var console = terminal.CreateConsole();
         var trials = sweep.Status.Trials;
         onlyBest &= trials.Count > 1;
 
@@ -131,7 +131,7 @@ internal static class SweepTables
                     .Take(height / 3),
             ];
             var best = trials
-                .OrderBy(trial => Place(trial, sweep))
+                .OrderBy(trial => SortKey(trial, sweep))
                 .Take(Math.Max(3, height - around - places.Count))
                 .ToHashSet();
             shown = [.. trials.Where(best.Contains)];
@@ -158,7 +158,7 @@ internal static class SweepTables
         terminal.Out.WriteLine($"{sweep.Id} {Display.Format(sweep.Status.State)}{reason}");
 
         IEnumerable<string> PlacesOf(Trial trial) =>
-            Places(trial, withFiles: !onlyBest || trial.Id == sweep.Status.Best);
+            FormatPaths(trial, withFiles: !onlyBest || trial.Id == sweep.Status.Best);
     }
 
     /// <summary>Returns the number of lines that fit on the screen. A file has no limit.</summary>
@@ -180,7 +180,13 @@ internal static class SweepTables
         [
             .. (
                 (string[])
-                    [MetricNames.LossG, MetricNames.LossD, MetricNames.LossAdv, .. Terms(sweep), MetricNames.Diversity]
+                    [
+                        MetricNames.LossG,
+                        MetricNames.LossD,
+                        MetricNames.LossAdv,
+                        .. GetLossNames(sweep),
+                        MetricNames.Diversity,
+                    ]
             ).Where(name => name != compared),
         ];
         Column[] columns =
@@ -199,10 +205,10 @@ internal static class SweepTables
                     trial.Id,
                     StateOf(trial),
                     $"{trial.Step}/{trial.Steps}",
-                    Value(trial, compared, sweep),
+                    CreateValueCell(trial, compared, sweep),
                     new Cell(trial.Id == sweep.Status.Best ? "best" : "", Color.Green),
-                    Display.Parameters(trial),
-                    .. metrics.Select(name => (Cell)Metric(trial, name)),
+                    Display.FormatParameters(trial),
+                    .. metrics.Select(name => (Cell)FormatMetric(trial, name)),
                 ]
         );
         return FittingTable.Create(columns, [.. rows], width);
@@ -253,11 +259,14 @@ internal static class SweepTables
     /// <summary>
     /// Returns the lines below the table about one trial: the paths of its picture and its checkpoint, and the reason for its state.
     /// </summary>
-    private static IEnumerable<string> Places(Trial trial, bool withFiles) =>
+    private static IEnumerable<string> FormatPaths(Trial trial, bool withFiles) =>
         from line in ((string What, string Text)[])
             [
-                ("picture", withFiles ? Display.Path(trial.Sample) : ""),
-                ("checkpoint", withFiles && trial.Checkpoint is { } checkpoint ? Display.Path(checkpoint.Path) : ""),
+                ("picture", withFiles ? Display.FormatPath(trial.Sample) : ""),
+                (
+                    "checkpoint",
+                    withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
+                ),
                 (Display.Format(trial.State), Remark(trial)),
             ]
         where line.Text.Length > 0
@@ -267,7 +276,7 @@ internal static class SweepTables
     /// Returns a sort key that puts the best trials first. The key is the trial's rank. Releases before 0.4 stored no ranks, so for their
     /// results the key is the metric.
     /// </summary>
-    private static double Place(Trial trial, Sweep sweep)
+    private static double SortKey(Trial trial, Sweep sweep)
     {
         if (trial.HasRank || sweep.Status.Trials.Any(other => other.HasRank))
         {
@@ -294,12 +303,12 @@ internal static class SweepTables
             return;
         }
 
-        var console = terminal.Console();
-        console.Write(FittingTable.Create(Columns(headings), cells, console.Profile.Width));
+        var console = terminal.CreateConsole();
+        console.Write(FittingTable.Create(CreateColumns(headings), cells, console.Profile.Width));
     }
 
     /// <summary>Creates columns from headings, the most important first. Only the text of the last column may be cut.</summary>
-    public static Column[] Columns(params string[] headings) =>
+    public static Column[] CreateColumns(params string[] headings) =>
         [.. headings.Select((heading, i) => new Column(heading, i, IsText: i == headings.Length - 1))];
 
     public static Cell StateOf(Trial trial) =>
@@ -317,7 +326,7 @@ internal static class SweepTables
         );
 
     /// <summary>Returns the names of the diversity losses that at least one trial reports.</summary>
-    private static IEnumerable<string> Terms(Sweep sweep) =>
+    private static IEnumerable<string> GetLossNames(Sweep sweep) =>
         MetricNames.DiversityTerms.Where(name => sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(name)));
 
     private static string Heading(string metric) => metric == MetricNames.SamplesPerS ? "samples/s" : metric;
@@ -325,13 +334,13 @@ internal static class SweepTables
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 
     /// <summary>Returns a trial's value of the compared metric, in green for the best trial.</summary>
-    private static Cell Value(Trial trial, string metric, Sweep sweep) =>
+    private static Cell CreateValueCell(Trial trial, string metric, Sweep sweep) =>
         new(
             metric == MetricNames.EnergyDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
                 ? MetricNames.FormatEnergyDistance(value)
-                : Metric(trial, metric),
+                : FormatMetric(trial, metric),
             trial.Id == sweep.Status.Best ? Color.Green : null
         );
 
-    private static string Metric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));
+    private static string FormatMetric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));
 }

@@ -17,7 +17,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     private const string Prefix = "divco: ";
     private const string EraseBelow = "\e[J";
 
-    private readonly List<string> _complaints = [];
+    private readonly List<string> _errors = [];
 
     /// <summary>Held while the table or a line above it is drawn. Spectre's own locks can deadlock when two threads write.</summary>
     private readonly Lock _drawing = new();
@@ -40,7 +40,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     public bool HasResult { get; set; }
 
     /// <summary>All errors so far, one per line.</summary>
-    public IReadOnlyList<string> ErrorMessages => _complaints;
+    public IReadOnlyList<string> ErrorMessages => _errors;
 
     public void WriteInfo(string line)
     {
@@ -64,7 +64,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     /// <summary>Writes an error line without adding the prefix "divco: ", for example because divco-server has already added it.</summary>
     public void RelayError(string line)
     {
-        _complaints.Add(line.StartsWith(Prefix, StringComparison.Ordinal) ? line[Prefix.Length..] : line);
+        _errors.Add(line.StartsWith(Prefix, StringComparison.Ordinal) ? line[Prefix.Length..] : line);
         WriteRemark(line);
     }
 
@@ -80,7 +80,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     /// </param>
     public Task ShowTableAsync(IRenderable first, bool isKept, Func<IAnsiConsole, Action<IRenderable>, Task> show)
     {
-        var console = Console();
+        var console = CreateConsole();
         return console
             .Live(first)
             .AutoClear(!isKept)
@@ -132,7 +132,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
         }
     }
 
-    public IAnsiConsole Console()
+    public IAnsiConsole CreateConsole()
     {
         var console = AnsiConsole.Create(
             new AnsiConsoleSettings

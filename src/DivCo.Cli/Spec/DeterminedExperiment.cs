@@ -11,7 +11,7 @@ internal static class DeterminedExperiment
     public static void Read(YamlTree.Mapping file, ImportedSweep sweep)
     {
         // Read the search method first, because a grid search needs a list of values instead of a range.
-        Search((YamlTree.Mapping)file.Find("searcher")!, sweep);
+        ReadSearch((YamlTree.Mapping)file.Find("searcher")!, sweep);
         foreach (var (key, value) in file.Entries.Where(entry => entry.Key.Text != "searcher"))
         {
             switch (key.Text)
@@ -20,7 +20,7 @@ internal static class DeterminedExperiment
                     sweep.SetName(value.AsText());
                     break;
                 case "hyperparameters":
-                    Parameters((YamlTree.Mapping)value, "", sweep);
+                    ReadParameters((YamlTree.Mapping)value, "", sweep);
                     break;
                 default:
                     sweep.AddComment(
@@ -33,7 +33,7 @@ internal static class DeterminedExperiment
         }
     }
 
-    private static void Search(YamlTree.Mapping searcher, ImportedSweep sweep)
+    private static void ReadSearch(YamlTree.Mapping searcher, ImportedSweep sweep)
     {
         var name = searcher.Find("name")?.AsText() ?? "random";
         sweep.SetMethod(name, name == "grid" ? "grid" : "random");
@@ -59,7 +59,7 @@ internal static class DeterminedExperiment
                     sweep.SetLimit("limits.max_concurrent", key.Text, value);
                     break;
                 case "max_length":
-                    Length(value, sweep);
+                    ReadLength(value, sweep);
                     break;
                 default:
                     sweep.AddComment("", $"searcher.{key.Text}: {ImportedFile.FormatInline(value)}", "no counterpart");
@@ -69,7 +69,7 @@ internal static class DeterminedExperiment
     }
 
     /// <summary>Reads the length of a trial, which Determined gives in batches, records or epochs.</summary>
-    private static void Length(YamlTree length, ImportedSweep sweep)
+    private static void ReadLength(YamlTree length, ImportedSweep sweep)
     {
         var (unit, count) = length is YamlTree.Mapping { Entries: [var (key, value)] }
             ? (key.Text, value)
@@ -88,7 +88,7 @@ internal static class DeterminedExperiment
         sweep.AddComment("", $"max_length: {ImportedFile.FormatInline(length)}", "set trial.steps instead");
     }
 
-    private static void Parameters(YamlTree.Mapping parameters, string group, ImportedSweep sweep)
+    private static void ReadParameters(YamlTree.Mapping parameters, string group, ImportedSweep sweep)
     {
         foreach (var (key, value) in parameters.Entries)
         {
@@ -96,31 +96,31 @@ internal static class DeterminedExperiment
             switch (value)
             {
                 case YamlTree.Mapping parameter when parameter.Find("type") is { } type:
-                    Parameter(name, parameter, type.AsText(), sweep);
+                    ReadParameter(name, parameter, type.AsText(), sweep);
                     break;
                 case YamlTree.Mapping nested:
-                    Parameters(nested, name + ".", sweep);
+                    ReadParameters(nested, name + ".", sweep);
                     break;
                 default:
-                    Values(name, value, [value], sweep);
+                    ReadValues(name, value, [value], sweep);
                     break;
             }
         }
     }
 
-    private static void Parameter(string name, YamlTree.Mapping parameter, string type, ImportedSweep sweep)
+    private static void ReadParameter(string name, YamlTree.Mapping parameter, string type, ImportedSweep sweep)
     {
         if (parameter.Find("val") is { } only)
         {
-            Values(name, only, [only], sweep);
+            ReadValues(name, only, [only], sweep);
         }
         else if (parameter.Find("vals") is YamlTree.Sequence listed)
         {
-            Values(name, listed, listed.Items, sweep);
+            ReadValues(name, listed, listed.Items, sweep);
         }
         else if (parameter.Number("minval") is { } min && parameter.Number("maxval") is { } max)
         {
-            Range(name, parameter, type, min, max, sweep);
+            ReadRange(name, parameter, type, min, max, sweep);
         }
         else
         {
@@ -132,7 +132,7 @@ internal static class DeterminedExperiment
         }
     }
 
-    private static void Range(
+    private static void ReadRange(
         string name,
         YamlTree.Mapping parameter,
         string type,
@@ -160,7 +160,7 @@ internal static class DeterminedExperiment
         sweep.AddRange(name, parameter, min, max, step: step);
     }
 
-    private static void Values(string name, YamlTree written, IReadOnlyList<YamlTree> items, ImportedSweep sweep)
+    private static void ReadValues(string name, YamlTree written, IReadOnlyList<YamlTree> items, ImportedSweep sweep)
     {
         var values = items.Select(item => YamlValue.ConvertSearched(item, out _)).OfType<Value>().ToList();
         sweep.AddValues(

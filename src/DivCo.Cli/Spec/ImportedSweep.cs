@@ -16,7 +16,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
         Early = "early_terminate";
     private const int FewReports = 100;
 
-    private readonly List<Carried> _carried = [];
+    private readonly List<ImportedField> _carried = [];
     private readonly List<(string Group, string Line)> _left = [];
     private readonly Dictionary<string, string> _notes = [];
     private readonly SweepSpec _spec = new() { Name = "imported", Limits = new Limits() };
@@ -126,7 +126,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
             return;
         }
 
-        var (field, rule) = (ParameterPath.Find(path)!, TrialFields.Of(path).Rule);
+        var (field, rule) = (ParameterPath.Find(path)!, TrialFields.Get(path).Rule);
         var typed = values.Select(value => ForeignNames.ConvertValue(field, value)).ToList();
         var allowed = typed
             .Where(value => ParameterPath.Convert(field, value) is not null && rule.Allows(value))
@@ -140,7 +140,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
 
         var refused = typed.Except(allowed).Select(Show).ToList();
         note = Join(note, refused.Count > 0 ? $"without {string.Join(", ", refused)}: must be {rule.Allowed}" : null);
-        Carry(name, written, path, new ParameterSpec { Values = { allowed } }, note);
+        ImportField(name, written, path, new ParameterSpec { Values = { allowed } }, note);
     }
 
     /// <param name="step">Distance between the values to try. 0 if the range is continuous.</param>
@@ -159,7 +159,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
             return;
         }
 
-        var (field, rule) = (ParameterPath.Find(path)!, TrialFields.Of(path).Rule);
+        var (field, rule) = (ParameterPath.Find(path)!, TrialFields.Get(path).Rule);
         var isWhole = field.FieldType != FieldType.Double;
         if (rule is not FieldRule.Range range)
         {
@@ -203,7 +203,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
                 Min = min,
                 Max = max,
             };
-        Carry(
+        ImportField(
             name,
             written,
             path,
@@ -293,7 +293,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
     }
 
     /// <summary>Returns the first parameter that our rules reject, and the reason. Null if our rules accept all parameters.</summary>
-    private (Carried Parameter, string Reason)? FindRefused(SweepSpec spec)
+    private (ImportedField Parameter, string Reason)? FindRefused(SweepSpec spec)
     {
         foreach (var violation in SweepSpecRules.Check(spec))
         {
@@ -423,7 +423,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
             : null;
     }
 
-    private void Carry(string name, YamlTree written, string path, ParameterSpec parameter, string? note)
+    private void ImportField(string name, YamlTree written, string path, ParameterSpec parameter, string? note)
     {
         _carried.Add(new(name, ImportedFile.FormatInline(written), path, parameter));
         if (
@@ -453,5 +453,5 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
 
     /// <param name="Name">Name of the field in the other tool.</param>
     /// <param name="Written">The original value.</param>
-    private sealed record Carried(string Name, string Written, string Path, ParameterSpec Parameter);
+    private sealed record ImportedField(string Name, string Written, string Path, ParameterSpec Parameter);
 }

@@ -30,7 +30,11 @@ internal static class KatibExperiment
         );
         if (algorithm == "hyperband")
         {
-            sweep.SetEarlyStopping($"algorithmName: {algorithm}", "asha", eta: Setting(spec.Find("algorithm"), "eta"));
+            sweep.SetEarlyStopping(
+                $"algorithmName: {algorithm}",
+                "asha",
+                eta: FindSetting(spec.Find("algorithm"), "eta")
+            );
         }
 
         foreach (var (key, value) in spec.Entries)
@@ -64,7 +68,7 @@ internal static class KatibExperiment
                 case "parameters" when value is YamlTree.Sequence parameters:
                     foreach (var parameter in parameters.Items.OfType<YamlTree.Mapping>())
                     {
-                        Parameter(parameter, sweep);
+                        ReadParameter(parameter, sweep);
                     }
 
                     break;
@@ -73,7 +77,7 @@ internal static class KatibExperiment
                     sweep.SetEarlyStopping(
                         $"{key.Text}: {ImportedFile.FormatInline(value)}",
                         isMedian ? "median" : null,
-                        Setting(value, "start_step")
+                        FindSetting(value, "start_step")
                     );
                     break;
                 case "algorithm":
@@ -90,13 +94,13 @@ internal static class KatibExperiment
     }
 
     /// <summary>Returns the value of an algorithm's setting. Katib stores the settings as a list of pairs, each with a name and a value.</summary>
-    private static double? Setting(YamlTree? algorithm, string name) =>
+    private static double? FindSetting(YamlTree? algorithm, string name) =>
         ((algorithm as YamlTree.Mapping)?.Find("algorithmSettings") as YamlTree.Sequence)
             ?.Items.OfType<YamlTree.Mapping>()
             .FirstOrDefault(setting => setting.Find("name")?.AsText() == name)
             ?.Number("value");
 
-    private static void Parameter(YamlTree.Mapping parameter, ImportedSweep sweep)
+    private static void ReadParameter(YamlTree.Mapping parameter, ImportedSweep sweep)
     {
         var name = parameter.Find("name")?.AsText() ?? "";
         if (parameter.Find("feasibleSpace") is not YamlTree.Mapping space)

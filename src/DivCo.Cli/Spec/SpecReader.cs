@@ -92,15 +92,15 @@ internal sealed class SpecReader(List<Finding> findings)
     {
         if (field.IsMap)
         {
-            Parameters((IDictionary<string, ParameterSpec>)field.Accessor.GetValue(message), value, path);
+            ReadParameters((IDictionary<string, ParameterSpec>)field.Accessor.GetValue(message), value, path);
         }
         else if (field.IsRepeated && field.FieldType == FieldType.Message && field.MessageType != Value.Descriptor)
         {
-            Messages((IList)field.Accessor.GetValue(message), field.MessageType, value, path);
+            ReadMessages((IList)field.Accessor.GetValue(message), field.MessageType, value, path);
         }
         else if (field.IsRepeated)
         {
-            Values((IList)field.Accessor.GetValue(message), value, path);
+            ReadValues((IList)field.Accessor.GetValue(message), value, path);
         }
         else if (field.FieldType == FieldType.Message)
         {
@@ -118,7 +118,7 @@ internal sealed class SpecReader(List<Finding> findings)
         }
     }
 
-    private void Parameters(IDictionary<string, ParameterSpec> parameters, YamlTree tree, string path)
+    private void ReadParameters(IDictionary<string, ParameterSpec> parameters, YamlTree tree, string path)
     {
         if (tree is not YamlTree.Mapping mapping)
         {
@@ -146,7 +146,7 @@ internal sealed class SpecReader(List<Finding> findings)
         }
     }
 
-    private void Messages(IList messages, MessageDescriptor type, YamlTree tree, string path)
+    private void ReadMessages(IList messages, MessageDescriptor type, YamlTree tree, string path)
     {
         if (tree is not YamlTree.Sequence sequence)
         {
@@ -163,7 +163,7 @@ internal sealed class SpecReader(List<Finding> findings)
         }
     }
 
-    private void Values(IList values, YamlTree tree, string path)
+    private void ReadValues(IList values, YamlTree tree, string path)
     {
         if (tree is not YamlTree.Sequence sequence)
         {

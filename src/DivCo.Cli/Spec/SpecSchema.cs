@@ -29,21 +29,21 @@ internal static class SpecSchema
 
     private static JsonObject Build()
     {
-        var spec = Group(SweepSpec.Descriptor, "");
+        var spec = BuildGroup(SweepSpec.Descriptor, "");
         foreach (var ofMetadata in (string[])["name", "tags", "note"])
         {
             spec["properties"]!.AsObject().Remove(ofMetadata);
         }
 
-        var schema = Mapping(
+        var schema = BuildMapping(
             new()
             {
                 ["apiVersion"] = new JsonObject { ["const"] = SweepFile.ApiVersion },
                 ["kind"] = new JsonObject { ["const"] = SweepFile.Kind },
-                ["metadata"] = Mapping(
+                ["metadata"] = BuildMapping(
                     new()
                     {
-                        ["name"] = Leaf(_fields["metadata.name"], FieldType.String),
+                        ["name"] = BuildLeaf(_fields["metadata.name"], FieldType.String),
                         ["tags"] = new JsonObject
                         {
                             ["type"] = "array",
@@ -70,7 +70,7 @@ internal static class SpecSchema
         return schema;
     }
 
-    private static JsonObject Group(MessageDescriptor message, string path)
+    private static JsonObject BuildGroup(MessageDescriptor message, string path)
     {
         var properties = new JsonObject();
         foreach (var field in message.Fields.InDeclarationOrder())
@@ -78,25 +78,25 @@ internal static class SpecSchema
             var below = path + field.Name;
             properties[field.Name] = field switch
             {
-                { IsMap: true } => Parameters(),
+                { IsMap: true } => BuildParameters(),
                 { FieldType: FieldType.Message, IsRepeated: true } => new JsonObject
                 {
                     ["type"] = "array",
-                    ["items"] = Group(field.MessageType, below + "."),
+                    ["items"] = BuildGroup(field.MessageType, below + "."),
                 },
-                { FieldType: FieldType.Message } => Group(field.MessageType, below + "."),
-                _ => _fields.TryGetValue(below, out var row) ? Leaf(row, field.FieldType) : new JsonObject(),
+                { FieldType: FieldType.Message } => BuildGroup(field.MessageType, below + "."),
+                _ => _fields.TryGetValue(below, out var row) ? BuildLeaf(row, field.FieldType) : new JsonObject(),
             };
         }
 
-        return Mapping(properties);
+        return BuildMapping(properties);
     }
 
     /// <summary>
     /// Returns the schema of <c>parameters</c>, the group of searched fields. Each parameter allows the same values as the trial field that it
     /// searches.
     /// </summary>
-    private static JsonObject Parameters()
+    private static JsonObject BuildParameters()
     {
         var parameters = new JsonObject();
         foreach (var path in ParameterPath.All)
@@ -111,28 +111,28 @@ internal static class SpecSchema
             {
                 var help = _fields[$"{SweepFields.Parameter}.{field.Name}"];
                 var schema =
-                    field.IsRepeated ? new JsonObject { ["type"] = "array", ["items"] = Values(row.Rule, type) }
-                    : help.Rule is FieldRule.Other ? Values(row.Rule, type)
-                    : Values(help.Rule, field.FieldType);
+                    field.IsRepeated ? new JsonObject { ["type"] = "array", ["items"] = BuildValues(row.Rule, type) }
+                    : help.Rule is FieldRule.Other ? BuildValues(row.Rule, type)
+                    : BuildValues(help.Rule, field.FieldType);
                 schema["description"] = help.Help;
                 properties[field.Name] = schema;
             }
 
-            parameters[path] = Mapping(properties);
+            parameters[path] = BuildMapping(properties);
             parameters[path]!["description"] = Description(row);
         }
 
-        return Mapping(parameters);
+        return BuildMapping(parameters);
     }
 
-    private static JsonObject Leaf(SpecField field, FieldType type)
+    private static JsonObject BuildLeaf(SpecField field, FieldType type)
     {
-        var schema = Values(field.Rule, type);
+        var schema = BuildValues(field.Rule, type);
         schema["description"] = Description(field);
         return schema;
     }
 
-    private static JsonObject Values(FieldRule rule, FieldType type)
+    private static JsonObject BuildValues(FieldRule rule, FieldType type)
     {
         var schema = new JsonObject
         {
@@ -173,7 +173,7 @@ internal static class SpecSchema
         + (field.Default is null ? "" : $" Default: {field.Default.Text}.")
         + (field.When is null ? "" : $" Only {field.When.Text}.");
 
-    private static JsonObject Mapping(JsonObject properties, params string[] required)
+    private static JsonObject BuildMapping(JsonObject properties, params string[] required)
     {
         var schema = new JsonObject { ["type"] = "object", ["additionalProperties"] = false };
         if (required.Length > 0)

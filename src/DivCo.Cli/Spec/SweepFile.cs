@@ -54,7 +54,7 @@ internal sealed record SweepFile(
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"there is no file '{Violation.Shorten(path)}'{Nearest(path)}"
+                $"there is no file '{Violation.Shorten(path)}'{SuggestSimilarFile(path)}"
             );
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -98,7 +98,7 @@ internal sealed record SweepFile(
         }
 
         var reader = new SpecReader(errors);
-        Envelope(tree, spec, reader);
+        ReadEnvelope(tree, spec, reader);
         if (local)
         {
             DatasetPaths.Resolve(spec, path);
@@ -168,7 +168,7 @@ internal sealed record SweepFile(
         );
     }
 
-    private static void Envelope(YamlTree tree, SweepSpec spec, SpecReader reader)
+    private static void ReadEnvelope(YamlTree tree, SweepSpec spec, SpecReader reader)
     {
         string[] keys = ["apiVersion", "kind", "metadata", "spec"];
         if (tree is not YamlTree.Mapping root)
@@ -191,7 +191,7 @@ internal sealed record SweepFile(
         YamlTree? Find(string key) => root.Entries.FirstOrDefault(entry => entry.Key.Text == key).Value;
         Exactly("apiVersion", ApiVersion);
         Exactly("kind", Kind);
-        Name(Find("metadata"), root.Place, spec, reader);
+        ReadName(Find("metadata"), root.Place, spec, reader);
         if (Find("spec") is { } body)
         {
             reader.Places[""] = body.Place;
@@ -220,7 +220,7 @@ internal sealed record SweepFile(
         }
     }
 
-    private static void Name(YamlTree? metadata, Place root, SweepSpec spec, SpecReader reader)
+    private static void ReadName(YamlTree? metadata, Place root, SweepSpec spec, SpecReader reader)
     {
         if (metadata is not YamlTree.Mapping mapping)
         {
@@ -307,7 +307,7 @@ internal sealed record SweepFile(
         && (field.Length == group.Length || field[group.Length] is '.' or '[');
 
     /// <summary>Suggests a file with a similar name in the same folder. Empty if no file has a similar name.</summary>
-    private static string Nearest(string path)
+    private static string SuggestSimilarFile(string path)
     {
         var folder = System.IO.Path.GetDirectoryName(System.IO.Path.GetFullPath(path));
         string[] here = Directory.Exists(folder)

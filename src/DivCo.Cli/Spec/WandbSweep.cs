@@ -26,13 +26,17 @@ internal static class WandbSweep
                     sweep.SetMetric(metric.Find("name")?.AsText() ?? "", metric.Find("goal")?.AsText());
                     break;
                 case "parameters":
-                    Parameters((YamlTree.Mapping)value, "", sweep);
+                    ReadParameters((YamlTree.Mapping)value, "", sweep);
                     break;
                 case "run_cap":
                     sweep.SetLimit("limits.max_trials", key.Text, value);
                     break;
                 case "early_terminate":
-                    EarlyStopping($"{key.Text}: {ImportedFile.FormatInline(value)}", value as YamlTree.Mapping, sweep);
+                    ReadEarlyStopping(
+                        $"{key.Text}: {ImportedFile.FormatInline(value)}",
+                        value as YamlTree.Mapping,
+                        sweep
+                    );
                     break;
                 default:
                     sweep.AddComment(
@@ -49,7 +53,7 @@ internal static class WandbSweep
     /// Converts W&amp;B's early stopping (Hyperband), which first decides about a trial after <c>min_iter</c> reports. If <c>min_iter</c> is
     /// missing, W&amp;B computes it from the last report (<c>max_iter</c>) and the number of brackets (<c>s</c>).
     /// </summary>
-    private static void EarlyStopping(string line, YamlTree.Mapping? rule, ImportedSweep sweep)
+    private static void ReadEarlyStopping(string line, YamlTree.Mapping? rule, ImportedSweep sweep)
     {
         var eta = rule?.Number("eta") ?? 3;
         var first = rule?.Number("min_iter")
@@ -57,7 +61,7 @@ internal static class WandbSweep
         sweep.SetEarlyStopping(line, rule?.Find("type")?.AsText() == "hyperband" ? "asha" : null, first, eta);
     }
 
-    private static void Parameters(YamlTree.Mapping parameters, string group, ImportedSweep sweep)
+    private static void ReadParameters(YamlTree.Mapping parameters, string group, ImportedSweep sweep)
     {
         foreach (var (key, value) in parameters.Entries)
         {
@@ -72,16 +76,16 @@ internal static class WandbSweep
             }
             else if (parameter.Find("parameters") is YamlTree.Mapping nested)
             {
-                Parameters(nested, name + ".", sweep);
+                ReadParameters(nested, name + ".", sweep);
             }
             else
             {
-                Parameter(name, parameter, sweep);
+                ReadParameter(name, parameter, sweep);
             }
         }
     }
 
-    private static void Parameter(string name, YamlTree.Mapping parameter, ImportedSweep sweep)
+    private static void ReadParameter(string name, YamlTree.Mapping parameter, ImportedSweep sweep)
     {
         if (parameter.Find("value") is { } only)
         {

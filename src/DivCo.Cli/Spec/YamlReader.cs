@@ -30,7 +30,7 @@ internal sealed class YamlReader
     {
         try
         {
-            return new YamlReader(new Parser(new StringReader(text)), findings).Document();
+            return new YamlReader(new Parser(new StringReader(text)), findings).ReadDocument();
         }
         catch (YamlException broken)
         {
@@ -47,7 +47,7 @@ internal sealed class YamlReader
         }
     }
 
-    private YamlTree? Document()
+    private YamlTree? ReadDocument()
     {
         Next(); // stream start
         if (Next() is StreamEnd end)
@@ -62,7 +62,7 @@ internal sealed class YamlReader
             return null;
         }
 
-        var tree = Node(Next(), depth: 0);
+        var tree = ReadNode(Next(), depth: 0);
         Next(); // document end
         return Next() is StreamEnd
             ? tree
@@ -72,7 +72,7 @@ internal sealed class YamlReader
             );
     }
 
-    private YamlTree Node(ParsingEvent start, int depth)
+    private YamlTree ReadNode(ParsingEvent start, int depth)
     {
         var place = PlaceOf(start.Start);
         if (depth > MaxDepth || ++_nodes > MaxNodes)
@@ -85,7 +85,7 @@ internal sealed class YamlReader
             return Copy(alias.Value.Value, place, depth);
         }
 
-        var tree = Value(start, place, depth);
+        var tree = ReadValue(start, place, depth);
         if (start is NodeEvent { Anchor: { IsEmpty: false } anchor })
         {
             _anchored[anchor.Value] = tree;
@@ -128,7 +128,7 @@ internal sealed class YamlReader
     private static RefusedException TooLarge(Place place) =>
         new(place, $"too large: at most {MaxDepth} levels and {MaxNodes} values are allowed");
 
-    private YamlTree Value(ParsingEvent start, Place place, int depth)
+    private YamlTree ReadValue(ParsingEvent start, Place place, int depth)
     {
         switch (start)
         {
@@ -140,12 +140,12 @@ internal sealed class YamlReader
                 var items = new List<YamlTree>();
                 for (var next = Next(); next is not SequenceEnd; next = Next())
                 {
-                    items.Add(Node(next, depth + 1));
+                    items.Add(ReadNode(next, depth + 1));
                 }
 
                 return new YamlTree.Sequence(place, items);
             default:
-                return Mapping(place, depth);
+                return ReadMapping(place, depth);
         }
     }
 
@@ -166,16 +166,16 @@ internal sealed class YamlReader
                 ),
             };
 
-    private YamlTree.Mapping Mapping(Place place, int depth)
+    private YamlTree.Mapping ReadMapping(Place place, int depth)
     {
         var entries = new List<(YamlTree.Scalar Key, YamlTree Value)>();
         var keys = new Dictionary<string, Place>();
         var merged = new List<YamlTree.Mapping>();
         for (var next = Next(); next is not MappingEnd; next = Next())
         {
-            var key = Node(next, depth + 1);
-            var value = Node(Next(), depth + 1);
-            if (key is YamlTree.Scalar { IsUnquoted: true, Text: "<<" } && Mappings(value) is { } others)
+            var key = ReadNode(next, depth + 1);
+            var value = ReadNode(Next(), depth + 1);
+            if (key is YamlTree.Scalar { IsUnquoted: true, Text: "<<" } && GetMergedMappings(value) is { } others)
             {
                 merged.AddRange(others);
             }
@@ -209,7 +209,7 @@ internal sealed class YamlReader
     /// <summary>
     /// Returns the mappings that a merge key (<c>&lt;&lt;: *base</c>) adds. Null if the key's value isn't a mapping or a list of mappings.
     /// </summary>
-    private static IEnumerable<YamlTree.Mapping>? Mappings(YamlTree value) =>
+    private static IEnumerable<YamlTree.Mapping>? GetMergedMappings(YamlTree value) =>
         value switch
         {
             YamlTree.Mapping mapping => [mapping],

@@ -24,8 +24,8 @@ internal static partial class YamlValue
                 "a string",
                 tree is YamlTree.Scalar text && !(text.IsUnquoted && IsTyped(text.Text)) ? text.Text : (object?)null
             ),
-            FieldType.Bool => ("true or false", Plain(tree) is { } plain ? (object?)Truth(plain) : null),
-            FieldType.Double => ("a finite number", Plain(tree) is { } plain ? (object?)Number(plain) : null),
+            FieldType.Bool => ("true or false", Plain(tree) is { } plain ? (object?)ParseBoolean(plain) : null),
+            FieldType.Double => ("a finite number", Plain(tree) is { } plain ? (object?)ParseNumber(plain) : null),
             FieldType.Int32 => (
                 "a whole number",
                 Plain(tree) is { } plain && IsInteger(plain) && int.TryParse(plain, out var number)
@@ -58,12 +58,12 @@ internal static partial class YamlValue
             return Value.ForString(scalar.Text);
         }
 
-        if (Truth(scalar.Text) is bool truth)
+        if (ParseBoolean(scalar.Text) is bool truth)
         {
             return Value.ForBool(truth);
         }
 
-        if (Number(scalar.Text) is not double number)
+        if (ParseNumber(scalar.Text) is not double number)
         {
             return null;
         }
@@ -76,7 +76,7 @@ internal static partial class YamlValue
     private static string? Plain(YamlTree tree) =>
         tree is YamlTree.Scalar { IsUnquoted: true } scalar ? scalar.Text : null;
 
-    private static bool? Truth(string text) =>
+    private static bool? ParseBoolean(string text) =>
         text switch
         {
             "true" or "True" or "TRUE" => true,
@@ -84,7 +84,7 @@ internal static partial class YamlValue
             _ => null,
         };
 
-    private static double? Number(string text) =>
+    private static double? ParseNumber(string text) =>
         NumberPattern().IsMatch(text)
         && double.TryParse(text, CultureInfo.InvariantCulture, out var number)
         && double.IsFinite(number)
@@ -96,7 +96,7 @@ internal static partial class YamlValue
     /// <summary>Returns whether YAML reads the unquoted text as something other than a string.</summary>
     private static bool IsTyped(string text) =>
         text is "" or "~" or "null" or "Null" or "NULL"
-        || Truth(text) is not null
+        || ParseBoolean(text) is not null
         || NumberPattern().IsMatch(text)
         || SpecialNumberPattern().IsMatch(text);
 

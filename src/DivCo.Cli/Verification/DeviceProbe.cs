@@ -18,7 +18,7 @@ internal sealed record DeviceProbe(
     IReadOnlyList<string> AlignmentDependent
 )
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(15);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(15);
 
     /// <summary>
     /// Tests all kinds of kernels with the sizes of a trial, such as its image size. For sizes that the search chooses, uses the server's
@@ -36,28 +36,28 @@ internal sealed record DeviceProbe(
         using var process = Process.Start(
             new ProcessStartInfo(executable, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
         )!;
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        patience.CancelAfter(_patience);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        timeout.CancelAfter(_timeout);
         try
         {
             var (output, error) = (
-                process.StandardOutput.ReadToEndAsync(patience.Token),
-                process.StandardError.ReadToEndAsync(patience.Token)
+                process.StandardOutput.ReadToEndAsync(timeout.Token),
+                process.StandardError.ReadToEndAsync(timeout.Token)
             );
-            await process.WaitForExitAsync(patience.Token);
-            var (said, complained) = (await output, await error);
+            await process.WaitForExitAsync(timeout.Token);
+            var (stdout, stderr) = (await output, await error);
             return process.ExitCode == 0
-                ? Parse(said)
+                ? Parse(stdout)
                 : throw new CommandException(
                     ExitCode.Failed,
-                    $"the kernel test exited with code {process.ExitCode}: {complained.Trim()}"
+                    $"the kernel test exited with code {process.ExitCode}: {stderr.Trim()}"
                 );
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"the kernel test did not finish within {_patience.TotalMinutes} minutes"
+                $"the kernel test did not finish within {_timeout.TotalMinutes} minutes"
             );
         }
         finally

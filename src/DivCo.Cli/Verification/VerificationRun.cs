@@ -83,7 +83,7 @@ internal sealed class VerificationRun(
         await new ExclusiveSweep(connection, servers, Id, terminal).StartAsync(spec, cancel);
         var trial = await WaitForEndAsync(servers, cancel);
         servers.MayBeKilled = false;
-        if (stage.KillAtUpdate is { } killed && servers.Deaths == 0)
+        if (stage.KillAtUpdate is { } killed && servers.Crashes == 0)
         {
             throw Failed($"the trial ended, but no process was killed in update {killed}");
         }

@@ -17,11 +17,11 @@ internal static class VerifyPlan
     /// shards.
     /// </summary>
     public static int[] DefaultWorkerCounts(SweepSpec spec) =>
-        [.. _usual.Where(count => Violations(spec, count).Count == 0)];
+        [.. _usual.Where(count => FindViolations(spec, count).Count == 0)];
 
     /// <summary>Checks the options and returns the errors. Empty if all runs are possible.</summary>
     /// <param name="steps">Number of steps of each run, as returned by <see cref="Steps"/>.</param>
-    public static IReadOnlyList<string> Errors(
+    public static IReadOnlyList<string> FindErrors(
         SweepSpec spec,
         IReadOnlyList<int> counts,
         bool kill,
@@ -31,7 +31,7 @@ internal static class VerifyPlan
     {
         var errors = counts
             .SelectMany(count =>
-                Violations(spec, count)
+                FindViolations(spec, count)
                     .Select(violation => $"--workers {count}: {violation.Field}: {violation.Description}")
             )
             .ToList();
@@ -64,7 +64,7 @@ internal static class VerifyPlan
     /// also plans a run in which a process is killed.
     /// </summary>
     /// <param name="steps">Number of steps of each run.</param>
-    public static IReadOnlyList<PlannedRun> Runs(IReadOnlyList<int> counts, bool kill, int processes, int steps)
+    public static IReadOnlyList<PlannedRun> PlanRuns(IReadOnlyList<int> counts, bool kill, int processes, int steps)
     {
         var (least, most) = (counts.Min(), counts.Max());
         var runs = counts.Select(count => new PlannedRun($"{count}", [Stage(count, steps)])).ToList();
@@ -95,7 +95,7 @@ internal static class VerifyPlan
         return one;
     }
 
-    private static IReadOnlyList<Violation> Violations(SweepSpec spec, int workers) =>
+    private static IReadOnlyList<Violation> FindViolations(SweepSpec spec, int workers) =>
         SweepSpecRules.Check(SpecFor(spec, new PlannedRun("", [new PlannedStage(workers, 1, 1)])));
 }
 

@@ -18,7 +18,7 @@ internal static class VerifyReport
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(Json(probe, runs, differing));
+            terminal.WriteJson(ToJson(probe, runs, differing));
             return;
         }
 
@@ -31,14 +31,14 @@ internal static class VerifyReport
                         $"{run.Run}",
                         $"{run.Step}",
                         run.Seconds.ToString("F1", CultureInfo.InvariantCulture),
-                        Short(run.WeightsSha256),
-                        Short(run.StateSha256),
+                        ShortenHash(run.WeightsSha256),
+                        ShortenHash(run.StateSha256),
                         differing.Contains(run) ? "differs" : "",
                     ]
             )
         );
         terminal.Out.WriteLine($"hardware class: {probe.HardwareClass}");
-        terminal.Out.WriteLine(Kernels(probe));
+        terminal.Out.WriteLine(DescribeKernels(probe));
         terminal.Out.WriteLine(
             differing.Count == 0
                 ? $"identical: all {runs.Count} runs have the same result after step {runs[0].Step}: weights_sha256 {runs[0].WeightsSha256}, state_sha256 {runs[0].StateSha256}"
@@ -46,7 +46,7 @@ internal static class VerifyReport
         );
     }
 
-    private static JsonObject Json(
+    private static JsonObject ToJson(
         DeviceProbe probe,
         IReadOnlyList<VerifiedRun> runs,
         IReadOnlyList<VerifiedRun> differing
@@ -54,7 +54,7 @@ internal static class VerifyReport
         new()
         {
             ["identical"] = differing.Count == 0,
-            ["differing"] = Texts(differing.Select(run => run.Run.Name)),
+            ["differing"] = ToJsonArray(differing.Select(run => run.Run.Name)),
             ["runs"] = new JsonArray([
                 .. runs.Select(run => new JsonObject
                 {
@@ -73,17 +73,18 @@ internal static class VerifyReport
             ["kernels"] = new JsonObject
             {
                 ["probed"] = probe.Kernels,
-                ["non_deterministic"] = Texts(probe.NonDeterministic),
-                ["alignment_dependent"] = Texts(probe.AlignmentDependent),
+                ["non_deterministic"] = ToJsonArray(probe.NonDeterministic),
+                ["alignment_dependent"] = ToJsonArray(probe.AlignmentDependent),
             },
         };
 
-    private static string Kernels(DeviceProbe probe) =>
+    private static string DescribeKernels(DeviceProbe probe) =>
         probe.NonDeterministic.Count == 0
             ? $"kernels: all {probe.Kernels} are deterministic, alone and in parallel"
             : $"kernels that are not deterministic here: {string.Join("; ", probe.NonDeterministic)}";
 
-    private static string Short(string hash) => hash[..Math.Min(ShortHash, hash.Length)];
+    private static string ShortenHash(string hash) => hash[..Math.Min(ShortHash, hash.Length)];
 
-    private static JsonArray Texts(IEnumerable<string> texts) => new([.. texts.Select(text => JsonValue.Create(text))]);
+    private static JsonArray ToJsonArray(IEnumerable<string> texts) =>
+        new([.. texts.Select(text => JsonValue.Create(text))]);
 }

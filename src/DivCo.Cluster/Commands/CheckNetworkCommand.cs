@@ -10,7 +10,7 @@ namespace DivCo.Cluster.Commands;
 internal static class CheckNetworkCommand
 {
     private const string Name = "check-network";
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
     private static readonly Argument<string> _file = new("file") { Description = "File that torch.export.save wrote" };
     private static readonly Option<bool> _here = new("--here")
     {
@@ -33,10 +33,10 @@ internal static class CheckNetworkCommand
                 }
                 else
                 {
-                    var (trouble, remark) = TryAsync(path, cancel).GetAwaiter().GetResult();
-                    if (trouble is not null)
+                    var (error, remark) = TryAsync(path, cancel).GetAwaiter().GetResult();
+                    if (error is not null)
                     {
-                        throw new OfflineException(trouble);
+                        throw new OfflineException(error);
                     }
 
                     Console.Out.Write(remark);
@@ -49,34 +49,34 @@ internal static class CheckNetworkCommand
     /// Trouble: the reasons why the network can't be trained, or null if it can. Each line completes a sentence that starts with the file's name.
     /// Remark: the reasons why only CPUs can train the network. Empty if GPUs can train it too.
     /// </returns>
-    public static async Task<(string? Trouble, string Remark)> TryAsync(string path, CancellationToken cancel)
+    public static async Task<(string? Error, string Remark)> TryAsync(string path, CancellationToken cancel)
     {
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        patience.CancelAfter(_patience);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        timeout.CancelAfter(_timeout);
         try
         {
-            var end = await ChildProcess.RunAsync([Name, "--here", path], "", dataRoot: null, patience.Token);
-            return end.ExitCode == 0 ? (null, end.Output) : (Reason(end.ExitCode, end.Errors), "");
+            var end = await ChildProcess.RunAsync([Name, "--here", path], "", dataRoot: null, timeout.Token);
+            return end.ExitCode == 0 ? (null, end.Output) : (DescribeFailure(end.ExitCode, end.Errors), "");
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
             return (
-                $"two calls and a gradient take longer than {_patience.TotalMinutes} minutes; make the network smaller",
+                $"two calls and a gradient take longer than {_timeout.TotalMinutes} minutes; make the network smaller",
                 ""
             );
         }
     }
 
     /// <summary>Returns why a test failed: the test's own messages, or libtorch's output if libtorch aborted the process.</summary>
-    internal static string Reason(int exitCode, string complaint)
+    internal static string DescribeFailure(int exitCode, string stderr)
     {
         const string Ours = "divco: ";
-        var lines = complaint.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-        var said = lines
+        var lines = stderr.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        var messages = lines
             .Where(line => line.StartsWith(Ours, StringComparison.Ordinal))
             .Select(line => line[Ours.Length..]);
-        return said.Any()
-            ? string.Join('\n', said)
+        return messages.Any()
+            ? string.Join('\n', messages)
             : $"libtorch cannot compile it and ended with code {exitCode}: {lines.FirstOrDefault(line => line.Length > 0 && !line.StartsWith("terminate called", StringComparison.Ordinal)) ?? "it gives no reason"}";
     }
 

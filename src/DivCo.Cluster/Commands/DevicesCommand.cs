@@ -41,12 +41,12 @@ internal static class DevicesCommand
         {
             // This machine can train on GPUs. Still report smaller problems, which affect only some kernels or some GPUs.
             obstacles.AddRange(libtorch!.MissingLibraries());
-            obstacles.AddRange(parsed.GetValue(_try) ? driver.Gpus.Select(Failure).OfType<string>() : []);
+            obstacles.AddRange(parsed.GetValue(_try) ? driver.Gpus.Select(TestGpu).OfType<string>() : []);
         }
 
         if (parsed.GetValue(_output) == "json")
         {
-            Console.Out.WriteLine(Json(driver, libtorch, unusable, obstacles).ToJsonString());
+            Console.Out.WriteLine(ToJson(driver, libtorch, unusable, obstacles).ToJsonString());
             return;
         }
 
@@ -88,7 +88,7 @@ internal static class DevicesCommand
             : DeviceSlot.FindProblems(driver, libtorch.Cuda, $"{libtorch}");
 
     /// <summary>Tests a GPU by computing something on it. Returns the error, or null if the GPU works.</summary>
-    private static string? Failure(Gpu gpu)
+    private static string? TestGpu(Gpu gpu)
     {
         try
         {
@@ -113,7 +113,7 @@ internal static class DevicesCommand
         }
     }
 
-    private static JsonObject Json(
+    private static JsonObject ToJson(
         GpuDriver driver,
         TorchInstallation? libtorch,
         string? unusable,

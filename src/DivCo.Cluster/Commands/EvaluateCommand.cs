@@ -72,7 +72,7 @@ internal static class EvaluateCommand
                 : null,
             Seed = parsed.GetValue(_seed),
         };
-        Say("reading the checkpoint and the images of its data set");
+        ReportProgress("reading the checkpoint and the images of its data set");
         var checkpoint = OfflineCheckpoint.Open(parsed.GetValue(_checkpoint)!);
         var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var (training, test) = (
@@ -82,15 +82,15 @@ internal static class EvaluateCommand
         try
         {
             var nets = ServerOptions.FeatureNetsIn(ServerSettings.UserData());
-            Say("analysing the real images");
+            ReportProgress("analysing the real images");
             using var evaluator = new Evaluator(settings, training, test, nets, ComputeDevice.Cpu, cancel, share =>
-                Say(
+                ReportProgress(
                     $"training the classifier that compares images: {share * 100:0} % (once per data set, one to two minutes; resumes if interrupted)"
                 )
             );
-            if (evaluator.Warning is { } doubt)
+            if (evaluator.Warning is { } warning)
             {
-                Say($"warning: {doubt}");
+                ReportProgress($"warning: {warning}");
             }
 
             using var model = checkpoint.CreateModel(test);
@@ -99,14 +99,14 @@ internal static class EvaluateCommand
             var result = isReal
                 ? evaluator.EvaluateReal(model, cancel, Progress)
                 : evaluator.Evaluate(model, cancel, Progress);
-            Console.Out.WriteLine(parsed.GetValue(_output) == "json" ? OneLine(result.ToJson()) : Text(result));
+            Console.Out.WriteLine(parsed.GetValue(_output) == "json" ? OneLine(result.ToJson()) : FormatResult(result));
 
             void Progress(double share)
             {
                 if ((int)(share * 10) > tenth)
                 {
                     tenth = (int)(share * 10);
-                    Say($"{(isReal ? "analysing real" : "generating")} images: {tenth}0 %");
+                    ReportProgress($"{(isReal ? "analysing real" : "generating")} images: {tenth}0 %");
                 }
             }
         }
@@ -117,7 +117,7 @@ internal static class EvaluateCommand
     }
 
     /// <summary>Prints progress to standard error, because standard output is only for the results.</summary>
-    private static void Say(string what) => Console.Error.WriteLine(what);
+    private static void ReportProgress(string what) => Console.Error.WriteLine(what);
 
     /// <summary>Returns the path in an option's value, such as lpips:FILE. Null if the value is "classifier", which needs no file.</summary>
     private static string? FileOf(string option, string value, string prefix)
@@ -134,7 +134,7 @@ internal static class EvaluateCommand
 
     private static string OneLine(string json) => string.Concat(json.Split('\n').Select(line => line.Trim()));
 
-    private static string Text(EvaluationResult result) =>
+    private static string FormatResult(EvaluationResult result) =>
         string.Join(
             '\n',
             (string[])

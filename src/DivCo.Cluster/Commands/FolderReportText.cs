@@ -20,7 +20,7 @@ internal sealed class FolderReportText(TrialSpec trial)
     private bool IsPaired => trial.Task == "paired";
 
     /// <summary>Returns warnings about probable mistakes, such as classes with very few images.</summary>
-    public static IReadOnlyList<string> Warnings(FolderReport training)
+    public static IReadOnlyList<string> FindWarnings(FolderReport training)
     {
         var most = training.Folders.Max(folder => folder.Value);
         var few = training
@@ -32,7 +32,7 @@ internal sealed class FolderReportText(TrialSpec trial)
         if (few.Count > 0)
         {
             warnings.Add(
-                $"few images of {Listed(few)}: generated images will be copies of them; add images, or remove the class"
+                $"few images of {FormatList(few)}: generated images will be copies of them; add images, or remove the class"
             );
         }
 
@@ -51,7 +51,7 @@ internal sealed class FolderReportText(TrialSpec trial)
     {
         var images = CountText.Format(report.Count, IsPaired ? "pair" : "image");
         var folders = report.Folders.Select(folder => $"{folder.Value} in {Place(folder.Key)}").ToList();
-        yield return $"{images} {purpose}: {Listed(folders)}";
+        yield return $"{images} {purpose}: {FormatList(folders)}";
 
         var sizes = report.Sizes.Take(MostSizes).Select(size => $"{size.Value} of {size.Key}").ToList();
         var others = report.Sizes.Skip(MostSizes).Sum(size => size.Value);
@@ -60,25 +60,25 @@ internal sealed class FolderReportText(TrialSpec trial)
             sizes.Add(CountText.Format(others, "other"));
         }
 
-        yield return $"  sizes: {string.Join(", ", sizes)}; {Squares(report)}";
-        foreach (var line in Changes(report).Concat(LeftOut(report)))
+        yield return $"  sizes: {string.Join(", ", sizes)}; {DescribeResizing(report)}";
+        foreach (var line in DescribeChanges(report).Concat(DescribeSkipped(report)))
         {
             yield return $"  {line}";
         }
     }
 
-    private static string Listed(List<string> names)
+    private static string FormatList(List<string> names)
     {
         var more = names.Count > MostNames ? $" and {names.Count - MostNames} more" : "";
         return string.Join(", ", names.Take(MostNames)) + more;
     }
 
-    private static IEnumerable<string> LeftOut(FolderReport report) =>
+    private static IEnumerable<string> DescribeSkipped(FolderReport report) =>
         report.Skipped.Concat(report.LeftOut.Select(files => $"{files}")).Select(files => $"left out: {files}");
 
     private string Place(string folder) => folder == "." ? trial.Dataset.Path : folder;
 
-    private IEnumerable<string> Changes(FolderReport report)
+    private IEnumerable<string> DescribeChanges(FolderReport report)
     {
         if (IsPaired)
         {
@@ -113,11 +113,11 @@ internal sealed class FolderReportText(TrialSpec trial)
             .ToList();
         if (numbered.Count > 0)
         {
-            yield return $"pictures can't show some class names, so they show numbers instead: {Listed(numbered)}";
+            yield return $"pictures can't show some class names, so they show numbers instead: {FormatList(numbered)}";
         }
     }
 
-    private string Squares(FolderReport report)
+    private string DescribeResizing(FolderReport report)
     {
         var square = $"{trial.Model.ImageSize} x {trial.Model.ImageSize}";
         if (report.Crop)

@@ -45,7 +45,7 @@ internal static class ImagesCommand
         try
         {
             var preview = parsed.GetValue(_preview);
-            var request = Request(trial, Split.Train);
+            var request = CreateRequest(trial, Split.Train);
             if (trial.Dataset.Name != KnownDataset.ImageFolder)
             {
                 WritePreview(preview, DatasetCatalog.Open(request), trial);
@@ -55,9 +55,9 @@ internal static class ImagesCommand
             var (images, training) = FolderReport.Open(request);
             WritePreview(preview, images, trial);
             CheckBatch(trial, training);
-            var (test, missing) = LookAtTest(trial, training, parsed.GetValue(_needsTest));
+            var (test, missing) = InspectTestImages(trial, training, parsed.GetValue(_needsTest));
             var text = new FolderReportText(trial);
-            var warnings = FolderReportText.Warnings(training);
+            var warnings = FolderReportText.FindWarnings(training);
             Console.Out.WriteLine(
                 parsed.GetValue(_output) == "json"
                     ? JsonSerializer.Serialize(
@@ -93,7 +93,7 @@ internal static class ImagesCommand
     /// Checks the images held back for testing. Also returns a message for the user, for example about metrics that can't be computed. Null if there
     /// is nothing to report.
     /// </summary>
-    private static (FolderReport? Test, string? Missing) LookAtTest(
+    private static (FolderReport? Test, string? Missing) InspectTestImages(
         TrialSpec trial,
         FolderReport training,
         bool isNeeded
@@ -111,7 +111,7 @@ internal static class ImagesCommand
 
         try
         {
-            var test = FolderReport.Create(Request(trial, Split.Test));
+            var test = FolderReport.Create(CreateRequest(trial, Split.Test));
             var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
             var leftOut = EvaluationMetrics.FeatureMetrics.Where(metric =>
                 images < EvaluationMetrics.MinTestImages(metric)
@@ -169,6 +169,6 @@ internal static class ImagesCommand
         }
     }
 
-    private static DatasetRequest Request(TrialSpec trial, Split split) =>
+    private static DatasetRequest CreateRequest(TrialSpec trial, Split split) =>
         DatasetRequest.For(trial, split, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable));
 }

@@ -68,7 +68,7 @@ internal static class NetworksCommand
                         .Where(network => broken.Contains(network.Field) || NetworkFields.IsHash(network.Value))
                         .Select(network => network.Value)
                         .ToHashSet();
-                    found.AddRange(Trials(sweep).SelectMany(trial => Compare(trial, unusable)).Distinct());
+                    found.AddRange(SelectTrials(sweep).SelectMany(trial => Compare(trial, unusable)).Distinct());
                 }
 
                 Console.Out.WriteLine(JsonSerializer.Serialize(found, _json));
@@ -100,12 +100,11 @@ internal static class NetworksCommand
             var (field, path) in NetworkFields.ValuesIn(sweep).Where(network => !NetworkFields.IsHash(network.Value))
         )
         {
-            var (trouble, remark) = await CheckNetworkCommand.TryAsync(path, cancel);
+            var (error, remark) = await CheckNetworkCommand.TryAsync(path, cancel);
             var file = Path.GetFileName(path);
             found.AddRange(
-                trouble is not null
-                    ? Lines(trouble)
-                        .Select(line => new NetworkFinding(field, $"{file} cannot be trained: {line}", true))
+                error is not null
+                    ? Lines(error).Select(line => new NetworkFinding(field, $"{file} cannot be trained: {line}", true))
                     : Lines(remark).Select(line => new NetworkFinding(field, $"{file}: {line}", false))
             );
         }
@@ -117,7 +116,7 @@ internal static class NetworksCommand
     /// Returns a few trials that together reveal every network that doesn't fit. The first trial has the first value of every searched field.
     /// Each further trial has another value of one field that determines shapes.
     /// </summary>
-    internal static IEnumerable<TrialSpec> Trials(SweepSpec sweep)
+    internal static IEnumerable<TrialSpec> SelectTrials(SweepSpec sweep)
     {
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => Values(drawn.Value)[0]);
         yield return SweepDefaults.Resolve(sweep, first);
@@ -159,11 +158,11 @@ internal static class NetworksCommand
         {
             var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
             var config = TrainingConfig.Parse(here, path => path);
-            return [.. TrialNetworkCheck.Run(config, dataRoot).Select(remark => Finding(remark, isError: false))];
+            return [.. TrialNetworkCheck.Run(config, dataRoot).Select(remark => CreateFinding(remark, isError: false))];
         }
         catch (TrainingConfigException e)
         {
-            return [.. Lines(e.Message).Select(line => Finding(line, isError: true))];
+            return [.. Lines(e.Message).Select(line => CreateFinding(line, isError: true))];
         }
         catch (DatasetException e)
         {
@@ -174,7 +173,7 @@ internal static class NetworksCommand
     private static string[] Lines(string text) =>
         text.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
-    private static NetworkFinding Finding(string message, bool isError)
+    private static NetworkFinding CreateFinding(string message, bool isError)
     {
         var end = message.IndexOf(": ", StringComparison.Ordinal);
         return new NetworkFinding(message[..end], message[(end + 2)..].TrimEnd('.'), isError);

@@ -21,12 +21,20 @@ internal static class ProbeCommand
         DefaultValueFactory = _ => "cpu:2",
         Description = "Devices that compute at the same time, such as cpu:2 or cuda:0,0",
     };
-    private static readonly Option<int> _imageSize = Number("--image-size", 32, "Image width and height in pixels");
-    private static readonly Option<int> _channels = Number("--channels", 1, "Channels of the images");
-    private static readonly Option<int> _width = Number("--width", 16, "Feature maps of the largest layer");
-    private static readonly Option<int> _features = Number("--feature-dim", 128, "Features per image");
-    private static readonly Option<int> _rows = Number("--rows", 16, "Images per call");
-    private static readonly Option<int> _repetitions = Number("--repetitions", 2, "Repetitions per kernel and device");
+    private static readonly Option<int> _imageSize = CreateNumberOption(
+        "--image-size",
+        32,
+        "Image width and height in pixels"
+    );
+    private static readonly Option<int> _channels = CreateNumberOption("--channels", 1, "Channels of the images");
+    private static readonly Option<int> _width = CreateNumberOption("--width", 16, "Feature maps of the largest layer");
+    private static readonly Option<int> _features = CreateNumberOption("--feature-dim", 128, "Features per image");
+    private static readonly Option<int> _rows = CreateNumberOption("--rows", 16, "Images per call");
+    private static readonly Option<int> _repetitions = CreateNumberOption(
+        "--repetitions",
+        2,
+        "Repetitions per kernel and device"
+    );
 
     public static Command Create()
     {
@@ -50,7 +58,7 @@ internal static class ProbeCommand
     private static int Run(ParseResult parsed)
     {
         var (devices, errors) = DevicesOf(parsed.GetRequiredValue(_devices));
-        errors.AddRange(Errors(parsed));
+        errors.AddRange(FindErrors(parsed));
         if (errors.Count > 0)
         {
             errors.ForEach(error => Console.Error.WriteLine($"divco-server: {error}"));
@@ -65,7 +73,7 @@ internal static class ProbeCommand
             parsed.GetRequiredValue(_rows)
         );
         Console.Out.WriteLine(
-            Json(
+            ToJson(
                 KernelProbe.Run(
                     shape,
                     LocalDevices.PlaceOf(devices[0]),
@@ -78,7 +86,7 @@ internal static class ProbeCommand
         return 0;
     }
 
-    internal static string Json(ProbeResult result) =>
+    internal static string ToJson(ProbeResult result) =>
         JsonSerializer.Serialize(
             new
             {
@@ -106,7 +114,7 @@ internal static class ProbeCommand
         );
     }
 
-    private static List<string> Errors(ParseResult parsed)
+    private static List<string> FindErrors(ParseResult parsed)
     {
         var errors = new List<string>();
         var size = parsed.GetRequiredValue(_imageSize);
@@ -132,6 +140,6 @@ internal static class ProbeCommand
         }
     }
 
-    private static Option<int> Number(string name, int value, string purpose) =>
+    private static Option<int> CreateNumberOption(string name, int value, string purpose) =>
         new(name) { DefaultValueFactory = _ => value, Description = purpose };
 }

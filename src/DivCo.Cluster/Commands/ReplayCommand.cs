@@ -75,7 +75,7 @@ internal static class ReplayCommand
         var spec = events.FindLast(one => one.Spec is not null)!.Spec!;
         var terminate = rule is null ? spec.EarlyTerminate : ParseRule(rule);
         Check(first, terminate, method);
-        Show(WhatIf.Recorded(events), WhatIf.Simulate(events, terminate, method), isJson);
+        Show(WhatIf.FromRecording(events), WhatIf.Simulate(events, terminate, method), isJson);
     }
 
     /// <summary>Parses a rule as users type it: the type, then its fields, such as <c>asha,eta=4</c>.</summary>

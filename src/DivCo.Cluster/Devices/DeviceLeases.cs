@@ -51,10 +51,10 @@ internal static class DeviceLeases
             .FirstOrDefault(waiter => waiter.Min <= widest);
         if (ahead is not null)
         {
-            var asking = waiting.First(waiter => waiter.TrialId == trialId);
+            var requester = waiting.First(waiter => waiter.TrialId == trialId);
             return new LeaseDecision(
                 null,
-                $"waiting for {Count(min, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(asking)}"
+                $"waiting for {Count(min, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(requester)}"
             );
         }
 
@@ -92,11 +92,11 @@ internal static class DeviceLeases
     )
     {
         List<Lease> granted = [];
-        var (rest, atWork) = (FindEligible(state, waiting).ToList(), AtWork(state));
+        var (rest, leasesBySweep) = (FindEligible(state, waiting).ToList(), CountLeasesBySweep(state));
         for (var next = 0; next < rest.Count && FindFree(state, usable).Count > 0; )
         {
             var waiter = rest[next];
-            if (atWork.GetValueOrDefault(waiter.Sweep) >= waiter.MaxConcurrent)
+            if (leasesBySweep.GetValueOrDefault(waiter.Sweep) >= waiter.MaxConcurrent)
             {
                 rest.RemoveAt(next);
             }
@@ -104,7 +104,7 @@ internal static class DeviceLeases
             {
                 state = Grant(state, lease);
                 granted.Add(lease);
-                atWork[waiter.Sweep] = atWork.GetValueOrDefault(waiter.Sweep) + 1;
+                leasesBySweep[waiter.Sweep] = leasesBySweep.GetValueOrDefault(waiter.Sweep) + 1;
                 rest.RemoveAt(next);
             }
             else
@@ -124,8 +124,8 @@ internal static class DeviceLeases
         WaitingTrial waiter
     )
     {
-        var able = FindEligible(state, waiting);
-        if (!able.Contains(waiter))
+        var eligible = FindEligible(state, waiting);
+        if (!eligible.Contains(waiter))
         {
             return new LeaseDecision(
                 null,
@@ -133,7 +133,7 @@ internal static class DeviceLeases
             );
         }
 
-        var decision = Decide(state, usable, able, waiter.TrialId, waiter.Min, waiter.Max);
+        var decision = Decide(state, usable, eligible, waiter.TrialId, waiter.Min, waiter.Max);
         return decision.Lease is null ? decision : new LeaseDecision(null, "getting its devices");
     }
 
@@ -144,8 +144,8 @@ internal static class DeviceLeases
     /// <summary>Returns the waiting trials whose sweep hasn't reached its maximum number of concurrent trials.</summary>
     public static IReadOnlyList<WaitingTrial> FindEligible(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
     {
-        var atWork = AtWork(state);
-        return [.. waiting.Where(waiter => atWork.GetValueOrDefault(waiter.Sweep) < waiter.MaxConcurrent)];
+        var leasesBySweep = CountLeasesBySweep(state);
+        return [.. waiting.Where(waiter => leasesBySweep.GetValueOrDefault(waiter.Sweep) < waiter.MaxConcurrent)];
     }
 
     /// <summary>
@@ -155,14 +155,14 @@ internal static class DeviceLeases
     /// </summary>
     public static int CountWanted(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
     {
-        var atWork = AtWork(state);
+        var leasesBySweep = CountLeasesBySweep(state);
         var wanted = state.Leases.Values.Sum(lease => Math.Max(lease.Devices.Count, lease.Min));
         foreach (var waiter in waiting)
         {
-            var others = atWork.GetValueOrDefault(waiter.Sweep);
+            var others = leasesBySweep.GetValueOrDefault(waiter.Sweep);
             if (others < waiter.MaxConcurrent)
             {
-                atWork[waiter.Sweep] = others + 1;
+                leasesBySweep[waiter.Sweep] = others + 1;
                 wanted += waiter.Min;
             }
         }
@@ -178,7 +178,7 @@ internal static class DeviceLeases
     }
 
     /// <summary>Returns the number of trials with a lease, by sweep.</summary>
-    private static Dictionary<string, int> AtWork(DevicePoolState state) =>
+    private static Dictionary<string, int> CountLeasesBySweep(DevicePoolState state) =>
         state.Leases.Keys.CountBy(WaitingTrial.SweepOf).ToDictionary();
 
     /// <summary>

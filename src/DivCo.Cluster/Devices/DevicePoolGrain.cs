@@ -22,7 +22,7 @@ internal sealed class DevicePoolGrain(
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     private readonly PoolLiveness _liveness = new(RenewalTimeout, time);
-    private readonly PoolGauges _levels = new();
+    private readonly PoolGauges _gauges = new();
 
     /// <summary>Trials that returned their devices since the last turn.</summary>
     private readonly HashSet<string> _returned = [];
@@ -34,13 +34,13 @@ internal sealed class DevicePoolGrain(
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
         _liveness.Restore(state.State.Leases.Values, state.State.Expected);
-        _timer = this.RegisterGrainTimer(Turn, new GrainTimerCreationOptions(_period, _period) { KeepAlive = true });
+        _timer = this.RegisterGrainTimer(RunTurn, new GrainTimerCreationOptions(_period, _period) { KeepAlive = true });
         return Task.CompletedTask;
     }
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        _levels.Clear();
+        _gauges.Clear();
         return Task.CompletedTask;
     }
 
@@ -55,7 +55,7 @@ internal sealed class DevicePoolGrain(
         _liveness.Withdraw(silo);
 
         // Don't wait for the next turn: the pool might run on this silo and shut down too.
-        var next = RememberDevices(state.State);
+        var next = UpdateExpectedDevices(state.State);
         if (!ReferenceEquals(next, state.State))
         {
             await state.Write(next, DeactivateOnIdle);
@@ -64,7 +64,7 @@ internal sealed class DevicePoolGrain(
 
     public Task<LeaseDecision> Acquire(string trialId, int min, int max, int priority, int atOnce, bool wasInterrupted)
     {
-        if (Held(trialId) is { } held)
+        if (FindLease(trialId) is { } held)
         {
             if (held.Min == min)
             {
@@ -87,13 +87,13 @@ internal sealed class DevicePoolGrain(
         return Task.FromResult(
             _obstacle is { } obstacle
                 ? new LeaseDecision(null, $"waiting for the device pool, which {obstacle.Text}") { HasProblem = true }
-                : DeviceLeases.ExplainWait(state.State, Usable(), _liveness.Waiting, waiter)
+                : DeviceLeases.ExplainWait(state.State, GetUsableDevices(), _liveness.Waiting, waiter)
         );
     }
 
     public Task<bool> Renew(string trialId, long token)
     {
-        var valid = Held(trialId)?.IsHeldBy(token) ?? false;
+        var valid = FindLease(trialId)?.IsHeldBy(token) ?? false;
         if (valid)
         {
             _liveness.Renew(trialId);
@@ -105,7 +105,7 @@ internal sealed class DevicePoolGrain(
     public Task Release(string trialId, long token)
     {
         _liveness.Dequeue(trialId);
-        if (Held(trialId) is { } held && (token == 0 || held.IsHeldBy(token)))
+        if (FindLease(trialId) is { } held && (token == 0 || held.IsHeldBy(token)))
         {
             _returned.Add(trialId);
             _timer!.Change(TimeSpan.Zero, _period);
@@ -123,7 +123,7 @@ internal sealed class DevicePoolGrain(
 
         var decision = LeaseGrowth.Decide(
             state.State,
-            Usable(),
+            GetUsableDevices(),
             DeviceLeases.FindEligible(state.State, _liveness.Waiting),
             trialId,
             token,
@@ -177,26 +177,26 @@ internal sealed class DevicePoolGrain(
         return true;
     }
 
-    public Task<IReadOnlyList<DeviceUse>> List() => Task.FromResult(DeviceUse.List(state.State, Announced()));
+    public Task<IReadOnlyList<DeviceUse>> List() => Task.FromResult(DeviceUse.List(state.State, GetAnnouncedDevices()));
 
     public Task<IReadOnlyList<ServerUse>> Servers() =>
-        Task.FromResult(ServerUse.List(state.State, Announced(), silos.Builds));
+        Task.FromResult(ServerUse.List(state.State, GetAnnouncedDevices(), silos.Builds));
 
     public Task<string> Version() => Task.FromResult(Product.Version);
 
     /// <summary>Returns the devices of living silos. The membership table reports a killed silo long before its announcement expires.</summary>
-    private List<Device> Announced() => [.. _liveness.Devices.Where(device => silos.Contains(device.Silo))];
+    private List<Device> GetAnnouncedDevices() => [.. _liveness.Devices.Where(device => silos.Contains(device.Silo))];
 
-    private List<Device> Usable() => DeviceQuarantine.Usable(state.State, Announced());
+    private List<Device> GetUsableDevices() => DeviceQuarantine.FilterUsable(state.State, GetAnnouncedDevices());
 
     /// <summary>Returns the lease of a trial. Null if the trial has no lease, or has returned its lease since the last turn.</summary>
-    private Lease? Held(string trialId) =>
+    private Lease? FindLease(string trialId) =>
         _returned.Contains(trialId) ? null : state.State.Leases.GetValueOrDefault(trialId);
 
     /// <summary>
     /// Ends returned and expired leases, and gives free devices to waiting trials. All changes since the last turn are stored in one write.
     /// </summary>
-    private async Task Turn(CancellationToken cancellationToken)
+    private async Task RunTurn(CancellationToken cancellationToken)
     {
         foreach (var silo in _liveness.RemoveSilent())
         {
@@ -213,10 +213,10 @@ internal sealed class DevicePoolGrain(
         var next = over.Aggregate(state.State, (pool, lease) => DeviceLeases.Release(pool, lease.TrialId, lease.Token));
         (next, var granted) = DeviceLeases.GrantWaiting(
             next,
-            DeviceQuarantine.Usable(next, Announced()),
+            DeviceQuarantine.FilterUsable(next, GetAnnouncedDevices()),
             _liveness.Waiting
         );
-        next = RememberDevices(next);
+        next = UpdateExpectedDevices(next);
         if (!ReferenceEquals(next, state.State))
         {
             try
@@ -232,7 +232,7 @@ internal sealed class DevicePoolGrain(
                 }
 
                 _obstacle = obstacle; // waiting trials report this obstacle, and the next turn retries the write
-                SetLevels();
+                UpdateGauges();
                 return;
             }
         }
@@ -258,13 +258,13 @@ internal sealed class DevicePoolGrain(
             GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();
         }
 
-        SetLevels();
+        UpdateGauges();
     }
 
     /// <summary>
     /// Returns the state with the current list of devices that the pool expects to see. Returns the same object if the list hasn't changed.
     /// </summary>
-    private DevicePoolState RememberDevices(DevicePoolState pool)
+    private DevicePoolState UpdateExpectedDevices(DevicePoolState pool)
     {
         var expected = _liveness.Expected;
         return expected.Count == pool.Expected.Count && !expected.Except(pool.Expected).Any()
@@ -275,7 +275,7 @@ internal sealed class DevicePoolGrain(
             };
     }
 
-    private void SetLevels()
+    private void UpdateGauges()
     {
         var lost = _liveness.LostDevices;
         foreach (var device in lost.Except(_lost))
@@ -284,7 +284,7 @@ internal sealed class DevicePoolGrain(
         }
 
         _lost = lost;
-        _levels.SetDevices(Announced(), state.State, lost.Count, _liveness.MissingSilos.Count);
-        _levels.SetQueue(Announced(), state.State, _liveness.Waiting);
+        _gauges.SetDevices(GetAnnouncedDevices(), state.State, lost.Count, _liveness.MissingSilos.Count);
+        _gauges.SetQueue(GetAnnouncedDevices(), state.State, _liveness.Waiting);
     }
 }

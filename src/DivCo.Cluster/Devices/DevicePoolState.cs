@@ -134,7 +134,7 @@ internal static class DeviceQuarantine
     }
 
     /// <summary>Returns the devices that aren't in quarantine.</summary>
-    public static List<Device> Usable(DevicePoolState state, IEnumerable<Device> devices) =>
+    public static List<Device> FilterUsable(DevicePoolState state, IEnumerable<Device> devices) =>
         [.. devices.Where(device => Find(state, device.Id) is null)];
 
     /// <summary>Lists the quarantined devices, for messages.</summary>
@@ -145,13 +145,13 @@ internal static class DeviceQuarantine
 /// <summary>Gauges for the numbers of devices, missing servers and waiting trials.</summary>
 internal sealed class PoolGauges
 {
-    private readonly GrainGauge _free = Devices("free");
-    private readonly GrainGauge _leased = Devices("leased");
-    private readonly GrainGauge _quarantined = Devices("quarantined");
-    private readonly GrainGauge _lost = Devices("lost");
+    private readonly GrainGauge _free = CreateDeviceGauge("free");
+    private readonly GrainGauge _leased = CreateDeviceGauge("leased");
+    private readonly GrainGauge _quarantined = CreateDeviceGauge("quarantined");
+    private readonly GrainGauge _lost = CreateDeviceGauge("lost");
     private readonly GrainGauge _missing = new(ClusterTelemetry.MissingServers);
-    private readonly GrainGauge _waitingForDevices = Waiting("devices");
-    private readonly GrainGauge _heldBack = Waiting("limit");
+    private readonly GrainGauge _waitingForDevices = CreateWaitingGauge("devices");
+    private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
     private readonly GrainGauge _wanted = new(ClusterTelemetry.WantedDevices);
 
     public void SetQueue(
@@ -167,7 +167,7 @@ internal sealed class PoolGauges
         // Autoscalers read this metric. Count quarantined devices too, so that they get replaced. Otherwise, a trial that needs all devices would
         // wait forever.
         var wanted = DeviceLeases.CountWanted(state, waiting);
-        var quarantined = announced.Count - DeviceQuarantine.Usable(state, announced).Count;
+        var quarantined = announced.Count - DeviceQuarantine.FilterUsable(state, announced).Count;
         _wanted.Set(wanted > 0 ? wanted + quarantined : 0);
     }
 
@@ -176,7 +176,7 @@ internal sealed class PoolGauges
     public void SetDevices(IReadOnlyCollection<Device> announced, DevicePoolState state, int lost, int missing)
     {
         var leased = state.Leases.Values.SelectMany(lease => lease.Devices).Select(device => device.Id).ToHashSet();
-        var usable = DeviceQuarantine.Usable(state, announced);
+        var usable = DeviceQuarantine.FilterUsable(state, announced);
         var quarantined = announced.Count - usable.Count;
         var used = usable.Count(device => leased.Contains(device.Id));
         _quarantined.Set(quarantined);
@@ -196,10 +196,10 @@ internal sealed class PoolGauges
         }
     }
 
-    private static GrainGauge Devices(string state) =>
+    private static GrainGauge CreateDeviceGauge(string state) =>
         new(ClusterTelemetry.Devices, new KeyValuePair<string, object?>(ClusterTelemetry.State, state));
 
-    private static GrainGauge Waiting(string reason) =>
+    private static GrainGauge CreateWaitingGauge(string reason) =>
         new(ClusterTelemetry.Waiting, new KeyValuePair<string, object?>(ClusterTelemetry.Reason, reason));
 }
 

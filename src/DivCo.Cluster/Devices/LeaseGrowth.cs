@@ -49,9 +49,9 @@ internal static class LeaseGrowth
 
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
-            var hopeless = all.Count < lease.Min && (waiter is not null || older is not null);
+            var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
             var quarantined = state.Quarantined.Count == 0 ? "" : $"; {DeviceQuarantine.Describe(state)}";
-            return older is not null || hopeless
+            return older is not null || cannotReachMin
                 ? new LeaseExtension(
                     lease,
                     lost,

@@ -2,21 +2,21 @@ namespace DivCo.Cluster.Devices;
 
 /// <summary>
 /// The times at which silos, lease holders and waiting trials last contacted the pool, measured on this process' monotonic clock. An entry expires if
-/// it isn't renewed within <paramref name="patience"/>. The times are only in memory. The pool stores only the ids of the expected devices.
+/// it isn't renewed within <paramref name="timeout"/>. The times are only in memory. The pool stores only the ids of the expected devices.
 /// </summary>
-internal sealed class PoolLiveness(TimeSpan patience, TimeProvider time)
+internal sealed class PoolLiveness(TimeSpan timeout, TimeProvider time)
 {
     private static readonly TimeSpan _expectation = TimeSpan.FromDays(1);
 
-    private readonly Dictionary<string, (IReadOnlyList<Device> Devices, long Heard)> _silos = [];
+    private readonly Dictionary<string, (IReadOnlyList<Device> Devices, long LastSeen)> _silos = [];
     private readonly Dictionary<string, long> _renewed = [];
-    private readonly List<(WaitingTrial Waiter, long Heard, long Since)> _queue = [];
+    private readonly List<(WaitingTrial Waiter, long LastSeen, long Since)> _queue = [];
 
     /// <summary>
     /// All devices that were announced within the last day, except those of silos that have shut down. Each device has its silo and the time
     /// of its last announcement.
     /// </summary>
-    private readonly Dictionary<string, (string Silo, long Heard)> _expected = [];
+    private readonly Dictionary<string, (string Silo, long LastSeen)> _expected = [];
 
     /// <summary>Silos whose devices the pool knew before it moved to this process. A silo is removed when it contacts the pool again.</summary>
     private readonly HashSet<string> _awaited = [];
@@ -159,21 +159,21 @@ internal sealed class PoolLiveness(TimeSpan patience, TimeProvider time)
     public void RemoveLease(string trialId) => _renewed.Remove(trialId);
 
     /// <summary>Returns whether the holder of a lease has failed to renew it in time.</summary>
-    public bool IsOverdue(Lease lease) => !_renewed.TryGetValue(lease.TrialId, out var heard) || IsSilent(heard);
+    public bool IsOverdue(Lease lease) => !_renewed.TryGetValue(lease.TrialId, out var lastSeen) || IsSilent(lastSeen);
 
     /// <summary>Removes silos and waiting trials that haven't contacted the pool in time. Returns the names of the removed silos.</summary>
     public IReadOnlyList<string> RemoveSilent()
     {
-        _queue.RemoveAll(entry => IsSilent(entry.Heard));
-        List<string> silent = [.. _silos.Where(entry => IsSilent(entry.Value.Heard)).Select(entry => entry.Key)];
+        _queue.RemoveAll(entry => IsSilent(entry.LastSeen));
+        List<string> silent = [.. _silos.Where(entry => IsSilent(entry.Value.LastSeen)).Select(entry => entry.Key)];
         silent.ForEach(silo => _silos.Remove(silo));
 
         // After a day of silence, a device counts as removed for good.
-        RemoveExpected(device => time.GetElapsedTime(device.Heard) > _expectation);
+        RemoveExpected(device => time.GetElapsedTime(device.LastSeen) > _expectation);
         return silent;
     }
 
-    private void RemoveExpected(Predicate<(string Silo, long Heard)> isOver)
+    private void RemoveExpected(Predicate<(string Silo, long LastSeen)> isOver)
     {
         foreach (var (id, device) in _expected)
         {
@@ -184,5 +184,5 @@ internal sealed class PoolLiveness(TimeSpan patience, TimeProvider time)
         }
     }
 
-    private bool IsSilent(long heard) => time.GetElapsedTime(heard) > patience;
+    private bool IsSilent(long lastSeen) => time.GetElapsedTime(lastSeen) > timeout;
 }

@@ -53,7 +53,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
             return new(Threads(choice.Resolve(0, cores)));
         }
 
-        var unusable = Unusable(driver, libtorchCuda, libtorch);
+        var unusable = ExplainUnusable(driver, libtorchCuda, libtorch);
         if (choice.NeedsGpus && unusable is not null)
         {
             return FoundDevices.None($"{unusable}. To train without GPUs, use --devices cpu");
@@ -82,7 +82,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
     }
 
     /// <summary>Returns the reason why libtorch can't use this machine's GPUs, and what to do. Null if libtorch can use them.</summary>
-    public static string? Unusable(GpuDriver driver, Version? libtorchCuda, string libtorch) =>
+    public static string? ExplainUnusable(GpuDriver driver, Version? libtorchCuda, string libtorch) =>
         FindProblems(driver, libtorchCuda, libtorch).FirstOrDefault();
 
     /// <summary>Returns all problems that prevent training on this machine's GPUs, each with its solution.</summary>

@@ -35,18 +35,18 @@ internal sealed record ListenAddresses(IPAddress Listen, IPAddress Advertise, IP
 
         var admin = Parse(configuration, nameof(settings.AdminListen), settings.AdminListen);
         return new ListenAddresses(
-            Here(configuration, nameof(settings.Listen), listen),
+            RequireLocal(configuration, nameof(settings.Listen), listen),
             advertise ?? IPAddress.Loopback,
-            Here(configuration, nameof(settings.AdminListen), admin)
+            RequireLocal(configuration, nameof(settings.AdminListen), admin)
         );
     }
 
     /// <summary>
     /// Returns the address if this machine has it. Otherwise, adds an error and returns loopback, so that the ports can be checked anyway.
     /// </summary>
-    private static IPAddress Here(ServerConfiguration configuration, string name, IPAddress? address)
+    private static IPAddress RequireLocal(ServerConfiguration configuration, string name, IPAddress? address)
     {
-        if (address is not null && !IsHere(address))
+        if (address is not null && !IsLocal(address))
         {
             configuration.AddError(name, "is not an address of this machine");
             return IPAddress.Loopback;
@@ -68,7 +68,7 @@ internal sealed record ListenAddresses(IPAddress Listen, IPAddress Advertise, IP
 
     private static bool IsAny(IPAddress address) => address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 
-    private static bool IsHere(IPAddress address)
+    private static bool IsLocal(IPAddress address)
     {
         using var probe = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try

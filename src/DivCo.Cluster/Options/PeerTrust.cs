@@ -35,7 +35,7 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
         chain.ChainPolicy.ApplicationPolicy.Add(purpose);
         if (!chain.Build(peer))
         {
-            return $"its certificate {Describe(peer)} was rejected: {string.Join(", ", chain.ChainStatus.Select(Words).Distinct())}";
+            return $"its certificate {Describe(peer)} was rejected: {string.Join(", ", chain.ChainStatus.Select(DescribeStatus).Distinct())}";
         }
 
         return peer.MatchesHostname(SiloName, allowWildcards: false, allowCommonName: false)
@@ -59,7 +59,7 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
         return authorities.FirstOrDefault(authority => authority.Thumbprint == root) ?? authorities[0];
     }
 
-    private static string Words(X509ChainStatus status) =>
+    private static string DescribeStatus(X509ChainStatus status) =>
         status.Status switch
         {
             X509ChainStatusFlags.NotTimeValid => "it is expired or not valid yet",

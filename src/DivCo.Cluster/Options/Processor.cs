@@ -3,14 +3,14 @@ namespace DivCo.Cluster.Options;
 /// <summary>The processor model and the memory of this machine, as shown to users.</summary>
 internal static class Processor
 {
-    private static readonly Lazy<string> _model = new(() => Field("/proc/cpuinfo", "model name") ?? "CPU");
+    private static readonly Lazy<string> _model = new(() => ReadField("/proc/cpuinfo", "model name") ?? "CPU");
 
     public static string Model => _model.Value;
 
     /// <summary>Memory that this process may use: the machine's, or the limit of its container.</summary>
     public static long MemoryBytes => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
-    private static string? Field(string file, string name)
+    private static string? ReadField(string file, string name)
     {
         try
         {

@@ -97,7 +97,7 @@ internal static class ServerConsole
                 return;
             }
 
-            textWriter.Write($"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fffZ} {Word(level)}: {category}[{id}] ");
+            textWriter.Write($"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fffZ} {FormatLevel(level)}: {category}[{id}] ");
             textWriter.Write(text.TrimEnd().ReplaceLineEndings(" "));
             if (Activity.Current is { Recorded: true } span)
             {
@@ -107,7 +107,7 @@ internal static class ServerConsole
             textWriter.Write('\n');
         }
 
-        private static string Word(LogLevel level) =>
+        private static string FormatLevel(LogLevel level) =>
             level switch
             {
                 LogLevel.Trace => "trce",
@@ -133,14 +133,14 @@ internal static class ReadyFile
         var ready = new
         {
             pid = Environment.ProcessId,
-            api = options.Role == ServerRole.Silo ? null : Text(options.ApiAddress),
-            exchange = options.Role == ServerRole.Gateway ? null : Text(options.ExchangeAddress),
-            admin = Text(options.AdminAddress),
+            api = options.Role == ServerRole.Silo ? null : FormatAddress(options.ApiAddress),
+            exchange = options.Role == ServerRole.Gateway ? null : FormatAddress(options.ExchangeAddress),
+            admin = FormatAddress(options.AdminAddress),
         };
         var next = path + ".next";
         await File.WriteAllTextAsync(next, JsonSerializer.Serialize(ready), cancellation);
         File.Move(next, path, overwrite: true);
     }
 
-    private static string Text(Uri address) => address.ToString().TrimEnd('/');
+    private static string FormatAddress(Uri address) => address.ToString().TrimEnd('/');
 }

@@ -39,7 +39,7 @@ internal static class ServerPorts
             var address = name == nameof(settings.AdminPort) ? addresses.AdminListen : addresses.Listen;
             try
             {
-                var listener = port == 0 ? Free(address) : Start(address, port);
+                var listener = port == 0 ? ListenOnFreePort(address) : Start(address, port);
                 listeners.Add(listener);
                 chosen[name] = ((IPEndPoint)listener.LocalEndpoint).Port;
             }
@@ -60,7 +60,7 @@ internal static class ServerPorts
     /// Returns a listener on a free port below 32768. Linux uses higher ports for outgoing connections, so another process could take a higher port
     /// before this server listens on it. A claim keeps other servers from choosing the same port.
     /// </summary>
-    private static TcpListener Free(IPAddress address)
+    private static TcpListener ListenOnFreePort(IPAddress address)
     {
         for (var attempt = 0; attempt < Attempts; attempt++)
         {

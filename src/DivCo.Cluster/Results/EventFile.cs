@@ -33,12 +33,12 @@ internal sealed class EventFile
     public EventFile(string folder)
     {
         _path = Path.Combine(folder, "events.out.tfevents.0000000001.divco");
-        Add(0, null, (writer, _) => Field(writer, FileVersion, "brain.Event:2"));
+        Add(0, null, (writer, _) => WriteField(writer, FileVersion, "brain.Event:2"));
     }
 
     /// <summary>Adds the metrics of a step, except values that are NaN or infinite.</summary>
     public void Add(int step, DateTimeOffset? at, IReadOnlyDictionary<string, double> metrics) =>
-        Add(step, at, (writer, message) => Field(
+        Add(step, at, (writer, message) => WriteField(
                 writer,
                 Summary,
                 message(summary =>
@@ -49,12 +49,12 @@ internal sealed class EventFile
                             .OrderBy(metric => metric.Key, StringComparer.Ordinal)
                     )
                     {
-                        Field(
+                        WriteField(
                             summary,
                             Value,
                             message(value =>
                             {
-                                Field(value, Tag, name);
+                                WriteField(value, Tag, name);
                                 value.WriteTag(SimpleValue, WireFormat.WireType.Fixed32);
                                 value.WriteFloat((float)number);
                             })
@@ -63,34 +63,34 @@ internal sealed class EventFile
                 })
             ));
 
-    public void AddPicture(int step, DateTimeOffset at, byte[] png) => Add(step, at, (writer, message) => Field(
+    public void AddPicture(int step, DateTimeOffset at, byte[] png) => Add(step, at, (writer, message) => WriteField(
                 writer,
                 Summary,
                 message(summary =>
-                    Field(
+                    WriteField(
                         summary,
                         Value,
                         message(value =>
                         {
-                            Field(value, Tag, "samples");
-                            Field(
+                            WriteField(value, Tag, "samples");
+                            WriteField(
                                 value,
                                 Image,
                                 message(image =>
                                 {
                                     // Read the width and the height from the PNG header.
-                                    Field(
+                                    WriteField(
                                         image,
                                         Height,
                                         png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(20)) : 0
                                     );
-                                    Field(
+                                    WriteField(
                                         image,
                                         Width,
                                         png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(16)) : 0
                                     );
-                                    Field(image, ColourSpace, 3);
-                                    Field(image, Encoded, png);
+                                    WriteField(image, ColourSpace, 3);
+                                    WriteField(image, Encoded, png);
                                 })
                             );
                         })
@@ -124,12 +124,12 @@ internal sealed class EventFile
         Action<CodedOutputStream, Func<Action<CodedOutputStream>, byte[]>> fill
     )
     {
-        var data = Message(writer =>
+        var data = EncodeMessage(writer =>
         {
             writer.WriteTag(WallTime, WireFormat.WireType.Fixed64);
             writer.WriteDouble((at?.ToUnixTimeMilliseconds() ?? 0) / 1e3);
-            Field(writer, Step, step);
-            fill(writer, Message);
+            WriteField(writer, Step, step);
+            fill(writer, EncodeMessage);
         });
         Span<byte> head = stackalloc byte[12];
         BinaryPrimitives.WriteInt64LittleEndian(head, data.Length);
@@ -155,7 +155,7 @@ internal sealed class EventFile
         return BitOperations.RotateRight(~crc, 15) + 0xA282EAD8;
     }
 
-    private static byte[] Message(Action<CodedOutputStream> fill)
+    private static byte[] EncodeMessage(Action<CodedOutputStream> fill)
     {
         using var bytes = new MemoryStream();
         using (var writer = new CodedOutputStream(bytes, leaveOpen: true))
@@ -166,19 +166,19 @@ internal sealed class EventFile
         return bytes.ToArray();
     }
 
-    private static void Field(CodedOutputStream writer, int field, byte[] bytes)
+    private static void WriteField(CodedOutputStream writer, int field, byte[] bytes)
     {
         writer.WriteTag(field, WireFormat.WireType.LengthDelimited);
         writer.WriteBytes(UnsafeByteOperations.UnsafeWrap(bytes));
     }
 
-    private static void Field(CodedOutputStream writer, int field, string text)
+    private static void WriteField(CodedOutputStream writer, int field, string text)
     {
         writer.WriteTag(field, WireFormat.WireType.LengthDelimited);
         writer.WriteString(text);
     }
 
-    private static void Field(CodedOutputStream writer, int field, int number)
+    private static void WriteField(CodedOutputStream writer, int field, int number)
     {
         writer.WriteTag(field, WireFormat.WireType.Varint);
         writer.WriteInt32(number);

@@ -61,7 +61,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     }
 
     /// <summary>Writes the files in the background. Does nothing if they were written a moment ago, unless the sweep has ended.</summary>
-    public void Update(Func<Sweep> look, bool hasEnded)
+    public void Update(Func<Sweep> getSweep, bool hasEnded)
     {
         var isDue = _writing.IsCompleted && (_wrote is not { } at || time.GetElapsedTime(at) >= _pause);
         if (!hasEnded)
@@ -75,7 +75,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
         }
 
         // Write the final state only once. A resumed sweep can end again with a new revision, so compare the revisions.
-        var (before, sweep) = (_writing, look());
+        var (before, sweep) = (_writing, getSweep());
         if (hasEnded && _complete == sweep.Status.Revision)
         {
             return;

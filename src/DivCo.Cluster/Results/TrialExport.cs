@@ -38,7 +38,7 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
 
         if (_restarts != trial.Restarts)
         {
-            Forget();
+            Reset();
             _restarts = trial.Restarts;
         }
 
@@ -78,7 +78,7 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     }
 
     /// <summary>Discards everything exported so far, because the trial was restarted with a different seed.</summary>
-    private void Forget()
+    private void Reset()
     {
         _reader.Reset();
         _values.Clear();

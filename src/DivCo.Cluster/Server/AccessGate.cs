@@ -162,7 +162,7 @@ internal sealed class AccessLog(ILogger<AccessLog> log)
                 caller,
                 context.Peer,
                 context.Method,
-                Short(request),
+                Shorten(request),
                 outcome
             );
         }
@@ -173,13 +173,13 @@ internal sealed class AccessLog(ILogger<AccessLog> log)
             "{Caller} at {Peer}: {Method} was denied: {Reason}",
             caller ?? "unknown caller",
             peer,
-            Short(method ?? ""),
+            Shorten(method ?? ""),
             reason
         );
 
-    private static string Short(object request) => Short(JsonFormatter.Default.Format((IMessage)request));
+    private static string Shorten(object request) => Shorten(JsonFormatter.Default.Format((IMessage)request));
 
-    private static string Short(string text) => text.Length <= MaxRequest ? text : text[..MaxRequest] + "...";
+    private static string Shorten(string text) => text.Length <= MaxRequest ? text : text[..MaxRequest] + "...";
 }
 
 /// <summary>
@@ -191,16 +191,16 @@ internal sealed class AccessLogInterceptor(AccessLog log) : Interceptor
         TRequest request,
         ServerCallContext context,
         UnaryServerMethod<TRequest, TResponse> continuation
-    ) => Logged(context, request, () => continuation(request, context));
+    ) => RunLogged(context, request, () => continuation(request, context));
 
     /// <summary>Logs the call without the content of its requests, which arrive as a stream.</summary>
     public override Task<TResponse> ClientStreamingServerHandler<TRequest, TResponse>(
         IAsyncStreamReader<TRequest> requestStream,
         ServerCallContext context,
         ClientStreamingServerMethod<TRequest, TResponse> continuation
-    ) => Logged(context, new Google.Protobuf.WellKnownTypes.Empty(), () => continuation(requestStream, context));
+    ) => RunLogged(context, new Google.Protobuf.WellKnownTypes.Empty(), () => continuation(requestStream, context));
 
-    private async Task<TResponse> Logged<TResponse>(
+    private async Task<TResponse> RunLogged<TResponse>(
         ServerCallContext context,
         object request,
         Func<Task<TResponse>> answer

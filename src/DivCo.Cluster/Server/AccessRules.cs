@@ -78,7 +78,7 @@ internal static class AccessRules
             ? (holder, null)
             : (
                 holder,
-                $"{holder.Name} has the role {Word(holder.Role)}, but {method} requires {Word(RoleFor(method))}"
+                $"{holder.Name} has the role {FormatRole(holder.Role)}, but {method} requires {FormatRole(RoleFor(method))}"
             );
     }
 
@@ -97,5 +97,5 @@ internal static class AccessRules
             : $"{sweep} belongs to {submitter}: only {submitter} or an operator may change, stop or delete it; you are {caller.Name}";
     }
 
-    private static string Word(AccessRole role) => role.ToString().ToLowerInvariant();
+    private static string FormatRole(AccessRole role) => role.ToString().ToLowerInvariant();
 }

@@ -163,24 +163,24 @@ internal sealed class BoardSessions(IGrainFactory grains) : ITicketStore
     private IBoardSessionsGrain Grain => grains.GetGrain<IBoardSessionsGrain>(0);
 
     public Task Add(string id, string holder, byte[] token, bool isKey) =>
-        Ask(async () =>
+        Call(async () =>
         {
             await Grain.Add(id, holder, token, isKey);
             return true;
         });
 
-    public Task<byte[]?> Use(string id) => Ask(() => Grain.Use(id));
+    public Task<byte[]?> Use(string id) => Call(() => Grain.Use(id));
 
-    public Task<byte[]?> Redeem(string id) => Ask(() => Grain.Redeem(id));
+    public Task<byte[]?> Redeem(string id) => Call(() => Grain.Redeem(id));
 
     public Task Remove(string id) =>
-        Ask(async () =>
+        Call(async () =>
         {
             await Grain.Remove(id);
             return true;
         });
 
-    private static async Task<T> Ask<T>(Func<Task<T>> call)
+    private static async Task<T> Call<T>(Func<Task<T>> call)
     {
         try
         {

@@ -19,7 +19,7 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
     public override async Task<ListCheckpointsResponse> List(
         ListCheckpointsRequest request,
         ServerCallContext context
-    ) => new() { Checkpoints = { await Checkpoints(request.TrialId) } };
+    ) => new() { Checkpoints = { await GetCheckpoints(request.TrialId) } };
 
     public override async Task Download(
         DownloadCheckpointRequest request,
@@ -44,7 +44,7 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
     public override async Task<ListSamplesResponse> ListSamples(
         ListSamplesRequest request,
         ServerCallContext context
-    ) => new() { Samples = { await Samples(request.TrialId) } };
+    ) => new() { Samples = { await GetSamples(request.TrialId) } };
 
     public override async Task DownloadSample(
         DownloadSampleRequest request,
@@ -52,14 +52,14 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
         ServerCallContext context
     )
     {
-        var samples = await Samples(request.TrialId);
+        var samples = await GetSamples(request.TrialId);
         var chosen =
             request.Name == ""
                 ? samples.LastOrDefault()
                 : samples.FirstOrDefault(sample => sample.Name == request.Name);
         if (chosen is null)
         {
-            throw Missing("sample", request.Name, request.TrialId, samples.Select(sample => sample.Name));
+            throw NotFound("sample", request.Name, request.TrialId, samples.Select(sample => sample.Name));
         }
 
         if (!request.Small)
@@ -68,7 +68,7 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
             return;
         }
 
-        var picture = Thumbnail.Of(await File.ReadAllBytesAsync(chosen.Path, context.CancellationToken));
+        var picture = Thumbnail.Create(await File.ReadAllBytesAsync(chosen.Path, context.CancellationToken));
         await responseStream.WriteAsync(
             new FileChunk
             {
@@ -89,14 +89,14 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
     {
         for (string? gone = null; ; )
         {
-            var checkpoints = await Checkpoints(request.TrialId);
+            var checkpoints = await GetCheckpoints(request.TrialId);
             var chosen =
                 request.Name == ""
                     ? checkpoints.LastOrDefault()
                     : checkpoints.FirstOrDefault(checkpoint => checkpoint.Name == request.Name);
             if (chosen is null)
             {
-                throw Missing(
+                throw NotFound(
                     "checkpoint",
                     request.Name,
                     request.TrialId,
@@ -144,17 +144,17 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
         return files.Count > 0 ? files : null;
     }
 
-    private async Task<IReadOnlyList<Checkpoint>> Checkpoints(string trialId)
+    private async Task<IReadOnlyList<Checkpoint>> GetCheckpoints(string trialId)
     {
         var trial = Parse(trialId);
         return await grains.GetGrain<ICoordinatorGrain>(trial.Sweep).Checkpoints(trial.Index)
             ?? throw ApiErrors.NotFound(trialId);
     }
 
-    private async Task<List<Sample>> Samples(string trialId)
+    private async Task<List<Sample>> GetSamples(string trialId)
     {
         // This call throws if the trial doesn't exist. After it, a missing folder only means that the trial has no samples.
-        await Checkpoints(trialId);
+        await GetCheckpoints(trialId);
         var trial = Parse(trialId);
         var folder = options.GetTrialFolders(trial).Samples;
         return !Directory.Exists(folder)
@@ -176,7 +176,7 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
     private static TrialId Parse(string id) =>
         TrialId.TryParse(id, out var trial) ? trial : throw ApiErrors.NotFound(id);
 
-    private static RpcException Missing(string kind, string name, string trial, IEnumerable<string> there) =>
+    private static RpcException NotFound(string kind, string name, string trial, IEnumerable<string> there) =>
         new(
             new Status(
                 StatusCode.NotFound,

@@ -32,7 +32,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 MemoryBytes = use.Device.MemoryBytes,
                 Driver = use.Device.Driver,
                 Libtorch = use.Device.Libtorch,
-                Quarantine = use.Quarantine is { } quarantine ? View(quarantine) : null,
+                Quarantine = use.Quarantine is { } quarantine ? ToMessage(quarantine) : null,
             })
         );
         response.Servers.AddRange(
@@ -139,7 +139,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         }
     }
 
-    private static Protocol.V1.Quarantine View(Devices.Quarantine quarantine)
+    private static Protocol.V1.Quarantine ToMessage(Devices.Quarantine quarantine)
     {
         var view = new Protocol.V1.Quarantine
         {

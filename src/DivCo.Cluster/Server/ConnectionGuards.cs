@@ -149,7 +149,7 @@ internal sealed class ConnectionCloser(TimeProvider time, ILogger<ConnectionClos
 /// </summary>
 internal static class FailedStart
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
 
     public static async Task MarkDead(IServiceProvider services, ILogger log)
     {
@@ -158,7 +158,7 @@ internal static class FailedStart
             return;
         }
 
-        using var deadline = new CancellationTokenSource(_patience);
+        using var deadline = new CancellationTokenSource(_timeout);
         try
         {
             while (

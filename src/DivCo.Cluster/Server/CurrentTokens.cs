@@ -14,7 +14,7 @@ internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger
     private readonly Lock _lock = new();
     private TokenFile _tokens = tokens;
     private IReadOnlyList<string>? _refused;
-    private long _looked = time.GetTimestamp();
+    private long _lastRead = time.GetTimestamp();
 
     public TokenFile Current
     {
@@ -22,10 +22,10 @@ internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger
         {
             lock (_lock)
             {
-                if (time.GetElapsedTime(_looked) >= Freshness)
+                if (time.GetElapsedTime(_lastRead) >= Freshness)
                 {
-                    _looked = time.GetTimestamp();
-                    Look();
+                    _lastRead = time.GetTimestamp();
+                    Reload();
                 }
 
                 return _tokens;
@@ -37,7 +37,7 @@ internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger
     /// Reads the token file again, and compares its content with the last known content. Timestamps wouldn't show every change, because Kubernetes
     /// replaces a secret by changing symbolic links.
     /// </summary>
-    private void Look()
+    private void Reload()
     {
         try
         {

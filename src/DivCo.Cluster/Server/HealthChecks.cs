@@ -33,7 +33,7 @@ internal sealed class SiloHealth(
         }
 
         return Task.FromResult(
-            announcer.LastAnnouncement is { } heard && time.GetElapsedTime(heard) < DevicePoolGrain.RenewalTimeout
+            announcer.LastAnnouncement is { } lastSeen && time.GetElapsedTime(lastSeen) < DevicePoolGrain.RenewalTimeout
                 ? HealthCheckResult.Healthy()
                 : HealthCheckResult.Unhealthy(
                     $"this silo hasn't reached the cluster's device pool for {DevicePoolGrain.RenewalTimeout.TotalSeconds} s"
@@ -50,7 +50,7 @@ internal sealed class GatewayHealth(
     RedisRecords? records = null
 ) : IHealthCheck
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(3);
 
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
@@ -84,7 +84,7 @@ internal sealed class GatewayHealth(
     /// <exception cref="ClusterRefusalException">The cluster's silos run a different version of the product.</exception>
     public static async Task CheckVersion(IGrainFactory grains, CancellationToken cancellation)
     {
-        var version = await grains.GetGrain<IDevicePoolGrain>(0).Version().WaitAsync(_patience, cancellation);
+        var version = await grains.GetGrain<IDevicePoolGrain>(0).Version().WaitAsync(_timeout, cancellation);
         if (version != Product.Version)
         {
             throw new ClusterRefusalException(

@@ -14,7 +14,7 @@ namespace DivCo.Cluster.Server;
 /// </summary>
 internal static class PlaintextProtocols
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     /// <summary>The start of HTTP/2's connection preface (RFC 9113). No HTTP/1.1 request begins like this.</summary>
     private static ReadOnlySpan<byte> Preface => "PRI * HTTP/2.0"u8;
@@ -25,7 +25,7 @@ internal static class PlaintextProtocols
             {
                 using (var deadline = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed))
                 {
-                    deadline.CancelAfter(_patience);
+                    deadline.CancelAfter(_timeout);
                     try
                     {
                         if (await BeginsWithPreface(connection, deadline.Token))
@@ -37,7 +37,7 @@ internal static class PlaintextProtocols
                     }
                     catch (OperationCanceledException)
                     {
-                        connection.Abort(new ConnectionAbortedException($"no request arrived within {_patience}"));
+                        connection.Abort(new ConnectionAbortedException($"no request arrived within {_timeout}"));
                         return;
                     }
                 }

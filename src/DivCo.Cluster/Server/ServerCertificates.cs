@@ -21,10 +21,10 @@ internal sealed class ServerCertificates : IDisposable
     private readonly TimeProvider _time;
     private CertificateSet _set;
     private byte[] _content;
-    private long _looked;
+    private long _lastRead;
 
     private ServerCertificates(TlsFiles files, TimeProvider time, byte[] content) =>
-        (_files, _time, _content, _looked, _set) = (
+        (_files, _time, _content, _lastRead, _set) = (
             files,
             time,
             content,
@@ -61,10 +61,10 @@ internal sealed class ServerCertificates : IDisposable
         {
             lock (_lock)
             {
-                if (_time.GetElapsedTime(_looked) >= Freshness)
+                if (_time.GetElapsedTime(_lastRead) >= Freshness)
                 {
-                    _looked = _time.GetTimestamp();
-                    Look();
+                    _lastRead = _time.GetTimestamp();
+                    ReloadIfChanged();
                 }
 
                 return _set;
@@ -73,7 +73,7 @@ internal sealed class ServerCertificates : IDisposable
     }
 
     /// <exception cref="TlsException">A file is missing, unreadable or invalid. The message lists every such file.</exception>
-    public static ServerCertificates Load(TlsFiles files, TimeProvider time) => new(files, time, Content(files));
+    public static ServerCertificates Load(TlsFiles files, TimeProvider time) => new(files, time, HashFiles(files));
 
     /// <summary>Returns the options for connections from silos and gateways.</summary>
     /// <param name="refused">Called with the reason when a peer is rejected.</param>
@@ -115,11 +115,11 @@ internal sealed class ServerCertificates : IDisposable
     /// Reloads the files if their content has changed. Timestamps wouldn't show every change, because Kubernetes replaces a secret by changing
     /// symbolic links. Also, this method may have read a file that was still being written.
     /// </summary>
-    private void Look()
+    private void ReloadIfChanged()
     {
         try
         {
-            var content = Content(_files);
+            var content = HashFiles(_files);
             if (!content.AsSpan().SequenceEqual(_content))
             {
                 _content = content;
@@ -143,7 +143,7 @@ internal sealed class ServerCertificates : IDisposable
     }
 
     /// <summary>Returns a hash over all files. An unreadable file counts as empty; reading the certificates then reports the error.</summary>
-    private static byte[] Content(TlsFiles files)
+    private static byte[] HashFiles(TlsFiles files)
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         foreach (

@@ -27,7 +27,7 @@ internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutd
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(_grace);
-        var sessions = devices.All.Select(device => devices.Session(device.Id));
+        var sessions = devices.All.Select(device => devices.GetSession(device.Id));
         try
         {
             await Task.WhenAll(sessions.Select(session => session.Drain(deadline.Token)));

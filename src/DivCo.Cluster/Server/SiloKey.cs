@@ -12,7 +12,7 @@ namespace DivCo.Cluster.Server;
 /// </summary>
 internal static class SiloKey
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     public static ISiloBuilder UseKey(this ISiloBuilder silo, ClusterKey key) =>
         silo.Configure<SiloConnectionOptions>(options =>
@@ -42,7 +42,7 @@ internal static class SiloKey
             {
                 using (var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.ConnectionClosed))
                 {
-                    deadline.CancelAfter(_patience);
+                    deadline.CancelAfter(_timeout);
                     var reason = "the peer doesn't know this cluster's key";
                     try
                     {
@@ -53,7 +53,7 @@ internal static class SiloKey
                     {
                         reason =
                             e is OperationCanceledException
-                                ? $"the peer did not prove the key within {_patience}"
+                                ? $"the peer did not prove the key within {_timeout}"
                                 : e.Message;
                     }
 
@@ -76,7 +76,7 @@ internal static class SiloKey
         await context.Transport.Output.WriteAsync(number, deadline);
         return CryptographicOperations.FixedTimeEquals(
             await Read(context, deadline),
-            HMACSHA256.HashData(secret, Bound(number, context.LocalEndPoint))
+            HMACSHA256.HashData(secret, BindToPort(number, context.LocalEndPoint))
         );
     }
 
@@ -84,7 +84,7 @@ internal static class SiloKey
     {
         var number = await Read(context, deadline);
         await context.Transport.Output.WriteAsync(
-            HMACSHA256.HashData(secret, Bound(number, context.RemoteEndPoint)),
+            HMACSHA256.HashData(secret, BindToPort(number, context.RemoteEndPoint)),
             deadline
         );
         return true;
@@ -94,7 +94,7 @@ internal static class SiloKey
     /// Adds the port of the accepting server to the bytes that are signed. Without the port, a server on another port could forward the answer as its
     /// own.
     /// </summary>
-    private static byte[] Bound(byte[] number, System.Net.EndPoint? acceptor) =>
+    private static byte[] BindToPort(byte[] number, System.Net.EndPoint? acceptor) =>
         [.. number, .. BitConverter.GetBytes(((System.Net.IPEndPoint)acceptor!).Port)];
 
     private static async Task<byte[]> Read(ConnectionContext context, CancellationToken deadline)

@@ -26,7 +26,7 @@ internal sealed class SweepService(
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
-    private static readonly TimeSpan _checkPatience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
@@ -47,7 +47,7 @@ internal sealed class SweepService(
         }
 
         CheckFiles(spec, context);
-        if (spec.WarmStart is { } warm && await Coordinator(warm.Sweep).Get(withTrials: false) is null)
+        if (spec.WarmStart is { } warm && await GetCoordinator(warm.Sweep).Get(withTrials: false) is null)
         {
             throw ApiErrors.InvalidSpec([
                 new("warm_start.sweep", $"this cluster has no sweep '{warm.Sweep}'; 'divco list' shows its sweeps"),
@@ -56,7 +56,7 @@ internal sealed class SweepService(
 
         var began = time.GetTimestamp();
         await CheckData(spec, context.CancellationToken);
-        await CheckNetworks(spec, _checkPatience - time.GetElapsedTime(began), context.CancellationToken);
+        await CheckNetworks(spec, _checkTimeout - time.GetElapsedTime(began), context.CancellationToken);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         var id =
             request.Id != ""
@@ -74,7 +74,7 @@ internal sealed class SweepService(
         if (!isTaken)
         {
             var file = Path.Combine(options.GetSweepFolder(id), SpecFile.Name);
-            var isDeleted = await Coordinator(id).Get(withTrials: false) is null && !File.Exists(file);
+            var isDeleted = await GetCoordinator(id).Get(withTrials: false) is null && !File.Exists(file);
             var reason = isDeleted
                 ? $"sweep {id} was deleted, and its name can't be used again"
                 : $"sweep {id} exists with another spec ({file})";
@@ -84,17 +84,17 @@ internal sealed class SweepService(
         return await Get(id);
 
         Task<bool> Submit(SweepSpec complete) =>
-            Coordinator(id).Submit(complete, Traces.Current, caller.Name, request.Fresh, caller.Team);
+            GetCoordinator(id).Submit(complete, Traces.Current, caller.Name, request.Fresh, caller.Team);
     }
 
     public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context) =>
-        Get(Known(request.Id), !request.WithoutTrials);
+        Get(RequireValidId(request.Id), !request.WithoutTrials);
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
     {
         var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, 1000);
         var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, size + 1);
-        var sweeps = await Task.WhenAll(ids.Take(size).Select(id => Coordinator(id).Get(withTrials: false)));
+        var sweeps = await Task.WhenAll(ids.Take(size).Select(id => GetCoordinator(id).Get(withTrials: false)));
         var response = new ListSweepsResponse { NextPageToken = ids.Count > size ? ids[size - 1] : "" };
         response.Sweeps.AddRange(sweeps.Where(sweep => sweep is not null));
         if (ids.Count == 0 && request.PageToken == "")
@@ -111,10 +111,10 @@ internal sealed class SweepService(
         ServerCallContext context
     )
     {
-        var (id, seen, isFirst) = (Known(request.Id), request.AfterRevision, true);
+        var (id, seen, isFirst) = (RequireValidId(request.Id), request.AfterRevision, true);
         return Follow(context, async () =>
         {
-            var sweep = await Coordinator(id)
+            var sweep = await GetCoordinator(id)
                 .Get(withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
                 ?? throw ApiErrors.NotFound(id);
             var ended = HasEnded(sweep.Status.State);
@@ -131,14 +131,14 @@ internal sealed class SweepService(
 
     public override async Task<ListTrialsResponse> ListTrials(ListTrialsRequest request, ServerCallContext context)
     {
-        var id = Known(request.SweepId);
+        var id = RequireValidId(request.SweepId);
         return TrialPages.Check(request).ToList() is { Count: > 0 } violations
             ? throw ApiErrors.InvalidSpec(violations)
-            : await Coordinator(id).List(request) ?? throw ApiErrors.NotFound(id);
+            : await GetCoordinator(id).List(request) ?? throw ApiErrors.NotFound(id);
     }
 
     public override Task<Trial> GetTrial(GetTrialRequest request, ServerCallContext context) =>
-        Trial(Parse(request.Id));
+        FindTrial(Parse(request.Id));
 
     public override Task History(
         HistoryRequest request,
@@ -151,7 +151,7 @@ internal sealed class SweepService(
         return Follow(context, async () =>
         {
             // Read the state before the file: once a trial has ended, all its reports are in the file.
-            var trial = await Trial(id);
+            var trial = await FindTrial(id);
             if (trial.Restarts != restarts)
             {
                 metrics.Reset();
@@ -207,10 +207,10 @@ internal sealed class SweepService(
         if (spec is not null)
         {
             CheckFiles(spec, context);
-            await CheckNetworks(spec, _checkPatience, context.CancellationToken);
+            await CheckNetworks(spec, _checkTimeout, context.CancellationToken);
         }
 
-        return await Change(Known(request.Id), context, (coordinator, _) =>
+        return await Change(RequireValidId(request.Id), context, (coordinator, _) =>
             coordinator.Extend(spec, request.MoreTrials, request.Limits, request.HasPriority ? request.Priority : null)
         );
     }
@@ -229,7 +229,7 @@ internal sealed class SweepService(
         }
 
         CheckFiles(asked, context);
-        return Change(Known(request.Id), context, (coordinator, _) => coordinator.Add(request));
+        return Change(RequireValidId(request.Id), context, (coordinator, _) => coordinator.Add(request));
     }
 
     public override async Task Decisions(
@@ -238,7 +238,7 @@ internal sealed class SweepService(
         ServerCallContext context
     )
     {
-        await Get(Known(request.Id), withTrials: false);
+        await Get(RequireValidId(request.Id), withTrials: false);
         var path = Path.Combine(options.GetSweepFolder(request.Id), DecisionFile.Name);
         await (
             File.Exists(path)
@@ -263,7 +263,7 @@ internal sealed class SweepService(
             var log = new TrialLog(options.GetTrialFolders(one).Logs);
             return Follow(context, async () =>
             {
-                var trial = await Trial(one);
+                var trial = await FindTrial(one);
                 await Send(log, one, responseStream, context.CancellationToken);
                 return !request.Follow || HasEnded(trial.State);
             });
@@ -271,11 +271,12 @@ internal sealed class SweepService(
 
         // If the request has the id of a sweep, send the logs of all its trials. Each pass reads the logs of trials that haven't ended. The
         // last pass reads all logs again, because servers may log something after a trial has ended.
-        var (id, seen) = (Known(request.TrialId), 0ul);
+        var (id, seen) = (RequireValidId(request.TrialId), 0ul);
         var (logs, live) = (new Dictionary<TrialId, TrialLog>(), new HashSet<TrialId>());
         return Follow(context, async () =>
         {
-            var sweep = await Coordinator(id).Get(withTrials: true, changedAfter: seen) ?? throw ApiErrors.NotFound(id);
+            var sweep = await GetCoordinator(id).Get(withTrials: true, changedAfter: seen)
+                ?? throw ApiErrors.NotFound(id);
             (seen, var hasEnded) = (sweep.Status.Revision, HasEnded(sweep.Status.State));
             live.UnionWith(sweep.Status.Trials.Select(trial => Parse(trial.Id)));
             live.UnionWith(hasEnded ? logs.Keys : []);
@@ -337,7 +338,7 @@ internal sealed class SweepService(
     {
         var (sweep, trial) = TrialId.TryParse(id, out var trialId)
             ? (trialId.Sweep, trialId.Index)
-            : (Known(id), (int?)null);
+            : (RequireValidId(id), (int?)null);
         var status = (await Get(sweep, withTrials: false)).Status;
         var submitter = status.HasSubmittedBy ? status.SubmittedBy : null;
         if (AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), sweep, submitter) is { } denial)
@@ -345,26 +346,26 @@ internal sealed class SweepService(
             throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
         }
 
-        var result = await change(Coordinator(sweep), trial);
+        var result = await change(GetCoordinator(sweep), trial);
         return result.Refusal is { } refusal
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.FailedPrecondition, refusal))
             : result.Sweep ?? throw ApiErrors.NotFound(id);
     }
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
-        await Coordinator(id).Get(withTrials) ?? throw ApiErrors.NotFound(id);
+        await GetCoordinator(id).Get(withTrials) ?? throw ApiErrors.NotFound(id);
 
-    private async Task<Trial> Trial(TrialId id) =>
-        await Coordinator(id.Sweep).Trial(id.Index) ?? throw ApiErrors.NotFound(id.ToString());
+    private async Task<Trial> FindTrial(TrialId id) =>
+        await GetCoordinator(id.Sweep).Trial(id.Index) ?? throw ApiErrors.NotFound(id.ToString());
 
     private static TrialId Parse(string id) =>
         TrialId.TryParse(id, out var trial) ? trial : throw ApiErrors.NotFound(id);
 
     private static bool HasEnded(State state) => state is State.Stopped or State.Succeeded or State.Failed;
 
-    private static string Known(string id) => SweepId.IsValid(id) ? id : throw ApiErrors.NotFound(id);
+    private static string RequireValidId(string id) => SweepId.IsValid(id) ? id : throw ApiErrors.NotFound(id);
 
-    private ICoordinatorGrain Coordinator(string id) => grains.GetGrain<ICoordinatorGrain>(id);
+    private ICoordinatorGrain GetCoordinator(string id) => grains.GetGrain<ICoordinatorGrain>(id);
 
     /// <summary>Refuses a spec that needs images which the caller isn't allowed to read, or networks that weren't uploaded.</summary>
     private void CheckFiles(SweepSpec spec, ServerCallContext context)
@@ -372,7 +373,7 @@ internal sealed class SweepService(
         List<Violation> violations =
         [
             .. DatasetBounds.Check(spec, AccessGate.CallerOf(context.GetHttpContext()).IsOwner),
-            .. MissingNetworks(spec),
+            .. FindMissingNetworks(spec),
         ];
         if (violations.Count > 0)
         {
@@ -380,7 +381,7 @@ internal sealed class SweepService(
         }
     }
 
-    private IEnumerable<Violation> MissingNetworks(SweepSpec spec) =>
+    private IEnumerable<Violation> FindMissingNetworks(SweepSpec spec) =>
         from network in NetworkFields.ValuesIn(spec)
         where !NetworkFields.IsHash(network.Value) || !File.Exists(options.NetworkFile(network.Value))
         select new Violation(
@@ -405,9 +406,9 @@ internal sealed class SweepService(
             .Take(MaxDatasets)
             .OrderBy(set => (set.LoadSize ?? set.ImageSize) - set.ImageSize)
             .DistinctBy(set => (set.Name, set.Path, set.Kind, set.Channels, set.Path is null ? set.ImageSize : 0));
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(call);
-        patience.CancelAfter(_checkPatience);
-        var ended = patience.Token;
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(call);
+        timeout.CancelAfter(_checkTimeout);
+        var ended = timeout.Token;
         try
         {
             await Task.Run(
@@ -420,7 +421,7 @@ internal sealed class SweepService(
                     },
                     ended
                 )
-                .WaitAsync(_checkPatience, time, call);
+                .WaitAsync(_checkTimeout, time, call);
         }
         catch (DatasetException e)
         {
@@ -430,19 +431,19 @@ internal sealed class SweepService(
     }
 
     /// <summary>
-    /// Reports networks that don't fit the sweep's trials before any trial starts. If the check takes longer than <paramref name="patience"/>,
+    /// Reports networks that don't fit the sweep's trials before any trial starts. If the check takes longer than <paramref name="timeout"/>,
     /// the trials report such networks when they start.
     /// </summary>
-    private async Task CheckNetworks(SweepSpec spec, TimeSpan patience, CancellationToken call)
+    private async Task CheckNetworks(SweepSpec spec, TimeSpan timeout, CancellationToken call)
     {
         var networks = NetworkFields.ValuesIn(spec).Select(network => network.Value).Distinct().ToList();
-        if (networks.Count == 0 || patience <= TimeSpan.Zero)
+        if (networks.Count == 0 || timeout <= TimeSpan.Zero)
         {
             return;
         }
 
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(call);
-        limit.CancelAfter(patience);
+        limit.CancelAfter(timeout);
         try
         {
             var found = await NetworkChecks.Run(

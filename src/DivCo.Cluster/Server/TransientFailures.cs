@@ -18,7 +18,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
         UnaryServerMethod<TRequest, TResponse> continuation
     )
     {
-        RefuseIfLost();
+        ThrowIfRecordsLost();
         try
         {
             return await continuation(request, context);
@@ -42,7 +42,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
         ServerStreamingServerMethod<TRequest, TResponse> continuation
     )
     {
-        RefuseIfLost();
+        ThrowIfRecordsLost();
         try
         {
             await continuation(request, responseStream, context);
@@ -63,7 +63,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
         }
     }
 
-    private void RefuseIfLost()
+    private void ThrowIfRecordsLost()
     {
         if (records?.Loss is { } loss)
         {

@@ -23,7 +23,7 @@ internal sealed class FolderReminderTable(FolderStore store) : IReminderTable
             {
                 etag = ++document.LastETag;
                 document.Rows.RemoveAll(row => row.Is(entry.GrainId, entry.ReminderName));
-                document.Rows.Add(ReminderRow.Of(entry, etag));
+                document.Rows.Add(ReminderRow.From(entry, etag));
                 return true;
             })
         );
@@ -68,7 +68,7 @@ internal sealed class ReminderDocument
 
 internal sealed record ReminderRow(string Grain, string Name, DateTime StartAt, TimeSpan Period, long ETag)
 {
-    public static ReminderRow Of(ReminderEntry entry, long etag) =>
+    public static ReminderRow From(ReminderEntry entry, long etag) =>
         new(entry.GrainId.ToString(), entry.ReminderName, entry.StartAt, entry.Period, etag);
 
     public bool Is(GrainId grain, string name) => Grain == grain.ToString() && Name == name;

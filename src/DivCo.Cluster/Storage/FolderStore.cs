@@ -195,15 +195,15 @@ internal sealed class FolderStore
         Directory.Exists(folder)
             ? Directory
                 .EnumerateFiles(folder, VersionPrefix + "*")
-                .Select(file => Number(Path.GetFileName(file)[VersionPrefix.Length..]))
+                .Select(file => ParseNumber(Path.GetFileName(file)[VersionPrefix.Length..]))
                 .Where(number => number > 0)
             : [];
 
     private static string VersionPath(string folder, long version) => Path.Combine(folder, $"{VersionPrefix}{version}");
 
-    private static long BaseOf(string temporary) => Number(Path.GetFileName(temporary).Split('.')[0]);
+    private static long BaseOf(string temporary) => ParseNumber(Path.GetFileName(temporary).Split('.')[0]);
 
-    private static long Number(string digits) =>
+    private static long ParseNumber(string digits) =>
         long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : 0;
 }
 

@@ -36,7 +36,7 @@ internal static class MachineRules
     /// <summary>
     /// Time to wait for a heartbeat from a server on another machine. Longer than two heartbeats: a live server writes one every 10 s.
     /// </summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(25);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(25);
 
     /// <summary>Returns whether a member runs on another machine, or ran on this machine before the last reboot.</summary>
     public static bool IsElsewhere(Machine here, MembershipRow row) =>
@@ -48,7 +48,7 @@ internal static class MachineRules
     /// <exception cref="ClusterRefusalException">A server on another machine joined first.</exception>
     public static bool MayJoin(Machine here, IReadOnlyList<MembershipRow> members) =>
         members.FirstOrDefault(row => row.Status != SiloStatus.Dead && IsElsewhere(here, row)) is { } first
-            ? throw new ClusterRefusalException(Refusal(first))
+            ? throw new ClusterRefusalException(DescribeRefusal(first))
             : true;
 
     /// <summary>Decides whether a server may join now, must wait or is refused.</summary>
@@ -78,25 +78,25 @@ internal static class MachineRules
             { } neighbour
         )
         {
-            return (JoinDecision.Refuse, Refusal(neighbour));
+            return (JoinDecision.Refuse, DescribeRefusal(neighbour));
         }
 
         var elsewhere = now.Where(row => IsElsewhere(here, row)).ToList();
-        if (elsewhere.Find(row => before.All(old => old.Silo != row.Silo || old.AliveAt != row.AliveAt)) is { } living)
+        if (elsewhere.Find(row => before.All(old => old.Silo != row.Silo || old.AliveAt != row.AliveAt)) is { } active)
         {
-            return (JoinDecision.Refuse, Refusal(living));
+            return (JoinDecision.Refuse, DescribeRefusal(active));
         }
 
-        return elsewhere.Count == 0 || watched >= _patience
+        return elsewhere.Count == 0 || watched >= _timeout
             ? (JoinDecision.Join, "")
             : (
                 JoinDecision.Wait,
                 $"the server {elsewhere[0].Name} on the machine {elsewhere[0].Host} did not shut down cleanly; "
-                    + $"waiting up to {_patience.TotalSeconds:0} s to see whether it is alive"
+                    + $"waiting up to {_timeout.TotalSeconds:0} s to see whether it is alive"
             );
     }
 
-    private static string Refusal(MembershipRow member) =>
+    private static string DescribeRefusal(MembershipRow member) =>
         $"the server {member.Name} on the machine {member.Host} uses these records and writes to the same results folder; submit the sweep there, stop that server, "
         + "or use another results folder (to share records between machines, use --storage redis)";
 }

@@ -92,7 +92,7 @@ internal sealed class MembershipChangeLock(IOptions<FolderOptions> options, Time
     : ILifecycleParticipant<ISiloLifecycle>,
         IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(20);
     private FileStream? _turn;
 
@@ -106,8 +106,8 @@ internal sealed class MembershipChangeLock(IOptions<FolderOptions> options, Time
 
     private async Task Take(CancellationToken cancellation)
     {
-        using var patience = new CancellationTokenSource(Patience, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
+        using var timeout = new CancellationTokenSource(Timeout, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
         using var retry = new PeriodicTimer(RetryPeriod, time);
         try
         {

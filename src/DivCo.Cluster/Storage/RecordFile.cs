@@ -16,8 +16,8 @@ internal static class RecordFile
     /// <summary>Writes a new file and flushes it to disk. A null value marks the record as deleted.</summary>
     public static void Write(string path, long version, byte[]? value)
     {
-        var words = Words(version, value);
-        var header = Encoding.ASCII.GetBytes($"{words} {Checksum(words, value)}\n");
+        var headerText = FormatHeader(version, value);
+        var header = Encoding.ASCII.GetBytes($"{headerText} {Checksum(headerText, value)}\n");
         using var file = File.OpenHandle(
             path,
             FileMode.CreateNew,
@@ -61,29 +61,29 @@ internal static class RecordFile
         }
 
         var end = Array.IndexOf(bytes, (byte)'\n', 0, Math.Min(bytes.Length, MaxHeaderBytes));
-        var words = end < 0 ? [] : Encoding.ASCII.GetString(bytes, 0, end).Split(' ');
-        if (words.Length != 6 || $"{words[0]} {words[1]}" != Magic)
+        var headerText = end < 0 ? [] : Encoding.ASCII.GetString(bytes, 0, end).Split(' ');
+        if (headerText.Length != 6 || $"{headerText[0]} {headerText[1]}" != Magic)
         {
             throw Damaged(path, "it does not start with a record header");
         }
 
-        var value = words[3] == "deleted" ? null : bytes[(end + 1)..];
-        var expected = Words(version, value);
-        return string.Join(' ', words[..5]) == expected && words[5] == Checksum(expected, value)
+        var value = headerText[3] == "deleted" ? null : bytes[(end + 1)..];
+        var expected = FormatHeader(version, value);
+        return string.Join(' ', headerText[..5]) == expected && headerText[5] == Checksum(expected, value)
             ? new FolderRecord(version, value)
             : throw Damaged(path, "its content does not match its header and checksum");
     }
 
-    private static string Words(long version, byte[]? value) =>
+    private static string FormatHeader(long version, byte[]? value) =>
         string.Create(
             CultureInfo.InvariantCulture,
             $"{Magic} {version} {(value is null ? "deleted" : "value")} {value?.Length ?? 0}"
         );
 
-    private static string Checksum(string words, byte[]? value)
+    private static string Checksum(string headerText, byte[]? value)
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        hash.AppendData(Encoding.ASCII.GetBytes(words));
+        hash.AppendData(Encoding.ASCII.GetBytes(headerText));
         hash.AppendData(value ?? []);
         return Convert.ToHexStringLower(hash.GetHashAndReset());
     }

@@ -28,7 +28,7 @@ internal static class RecordMigration
     {
         var found = places
             .Where(place => Directory.Exists(Path.Combine(place, State)))
-            .SelectMany(place => SweepsIn(place, results))
+            .SelectMany(place => FindSweeps(place, results))
             .GroupBy(sweep => sweep.Id)
             .Select(same => same.FirstOrDefault(sweep => sweep.IsLatest) ?? same.First())
             .ToList();
@@ -42,7 +42,7 @@ internal static class RecordMigration
         var (lastToken, quarantined) = (0L, new JsonObject());
         foreach (var sweeps in found.GroupBy(sweep => sweep.Place))
         {
-            RefuseIfUsed(sweeps.Key);
+            ThrowIfInUse(sweeps.Key);
             var store = new FolderStore(new FolderOptions { Path = sweeps.Key });
             var grains = sweeps.Select(sweep => $"coordinator/{sweep.Id}").ToHashSet();
             var known = new FolderDocument<ReminderDocument>(store, _reminders).Read();
@@ -100,7 +100,7 @@ internal static class RecordMigration
     /// Returns the sweeps of a data folder whose results are in the given results folder. The data folder may list sweeps of other results folders
     /// too, even with the same ids.
     /// </summary>
-    private static IEnumerable<EarlierSweep> SweepsIn(string place, string results)
+    private static IEnumerable<EarlierSweep> FindSweeps(string place, string results)
     {
         var store = new FolderStore(new FolderOptions { Path = place });
         foreach (var id in Read(store, _catalog)?["ids"]?.AsArray().Select(id => id!.GetValue<string>()) ?? [])
@@ -201,7 +201,7 @@ internal static class RecordMigration
     /// <summary>
     /// Throws if a server still uses the original records. That server would train the same sweeps and write to the same results folder.
     /// </summary>
-    private static void RefuseIfUsed(string place)
+    private static void ThrowIfInUse(string place)
     {
         var members = Path.Combine(place, "members");
         foreach (var name in Directory.Exists(members) ? Directory.EnumerateFiles(members, "*.name") : [])

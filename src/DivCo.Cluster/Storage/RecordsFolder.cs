@@ -24,17 +24,17 @@ internal static class RecordsFolder
     public static string Choose(string results, string userData)
     {
         var usual = RecordsLocation.DefaultFolder(results);
-        if (RecordsLocation.ReadNote(results) is { } noted)
+        if (RecordsLocation.ReadMarker(results) is { } saved)
         {
-            if (Directory.Exists(noted.Folder))
+            if (Directory.Exists(saved.Folder))
             {
-                return noted.Folder;
+                return saved.Folder;
             }
 
-            if (noted.Host != Environment.MachineName)
+            if (saved.Host != Environment.MachineName)
             {
                 throw new FolderStoreException(
-                    $"the records of '{results}' are on the machine {noted.Host}, in '{noted.Folder}'; train there, or start new records with --data FOLDER if that machine is gone"
+                    $"the records of '{results}' are on the machine {saved.Host}, in '{saved.Folder}'; train there, or start new records with --data FOLDER if that machine is gone"
                 );
             }
         }
@@ -56,7 +56,7 @@ internal static class RecordsFolder
                 ]
         )
         {
-            if (WhyUnfit(place) is not { } reason)
+            if (FindDiskProblem(place) is not { } reason)
             {
                 return place;
             }
@@ -78,9 +78,13 @@ internal static class RecordsFolder
     public static IReadOnlyList<string> Create(string folder, string results, IEnumerable<string> earlier)
     {
         var usual = RecordsLocation.DefaultFolder(results);
-        if (folder != usual && !Directory.Exists(usual) && !Directory.Exists(RecordsLocation.ReadNote(results)?.Folder))
+        if (
+            folder != usual
+            && !Directory.Exists(usual)
+            && !Directory.Exists(RecordsLocation.ReadMarker(results)?.Folder)
+        )
         {
-            new RecordsLocation(folder, Environment.MachineName, results).WriteNote(results);
+            new RecordsLocation(folder, Environment.MachineName, results).WriteMarker(results);
         }
 
         if (Directory.Exists(folder))
@@ -118,7 +122,7 @@ internal static class RecordsFolder
     /// Tests whether a disk has the features that the embedded storage needs. Returns null if the disk is suitable, otherwise the reason why it
     /// isn't.
     /// </summary>
-    private static string? WhyUnfit(string folder)
+    private static string? FindDiskProblem(string folder)
     {
         var parent = Path.GetDirectoryName(folder)!;
         var trial = Path.Combine(parent, $".trial-{Guid.NewGuid():N}");
@@ -135,7 +139,7 @@ internal static class RecordsFolder
             Directory.CreateDirectory(trial, Owner);
             try
             {
-                return WhyUnfitFor(trial);
+                return ProbeDisk(trial);
             }
             finally
             {
@@ -148,7 +152,7 @@ internal static class RecordsFolder
         }
     }
 
-    private static string? WhyUnfitFor(string trial)
+    private static string? ProbeDisk(string trial)
     {
         // Ignore the set-group-ID bit. New folders may inherit it from their parent, and it gives the group no access.
         if ((File.GetUnixFileMode(trial) & ~UnixFileMode.SetGroup) != Owner)

@@ -33,35 +33,35 @@ internal sealed record RecordsIdentity(string Id, string Redis)
     public static string CreateId() => Guid.NewGuid().ToString("N");
 
     /// <param name="stored">The identity in Redis. Null if Redis has none.</param>
-    /// <param name="noted">The identity in the results folder. Null if the folder has none.</param>
+    /// <param name="marked">The identity in the results folder. Null if the folder has none.</param>
     /// <param name="remembered">The identity with which this server started. Null while the server starts.</param>
-    public static RecordsFinding Compare(string? stored, string? noted, string? remembered)
+    public static RecordsFinding Compare(string? stored, string? marked, string? remembered)
     {
-        if (remembered is null && noted is null)
+        if (remembered is null && marked is null)
         {
             return RecordsFinding.New;
         }
 
-        if (stored is not null && stored == (remembered ?? noted))
+        if (stored is not null && stored == (remembered ?? marked))
         {
             return RecordsFinding.Present;
         }
 
-        return stored is not null && stored == noted ? RecordsFinding.Rebuilt : RecordsFinding.Lost;
+        return stored is not null && stored == marked ? RecordsFinding.Rebuilt : RecordsFinding.Lost;
     }
 
     /// <summary>
     /// Returns the path of the note, the file with the identity. The path contains the cluster's name, because several clusters can share a results
     /// folder.
     /// </summary>
-    public static string NoteIn(string results, string cluster) =>
+    public static string MarkerPath(string results, string cluster) =>
         Path.Combine(results, ".divco", $"redis-{cluster}.json");
 
     /// <summary>Reads the identity that was noted in the results folder. Null if the folder has no note.</summary>
     /// <exception cref="RedisException">The note can't be read.</exception>
-    public static RecordsIdentity? ReadNote(string results, string cluster)
+    public static RecordsIdentity? ReadMarker(string results, string cluster)
     {
-        var path = NoteIn(results, cluster);
+        var path = MarkerPath(results, cluster);
         try
         {
             return JsonSerializer.Deserialize<RecordsIdentity>(File.ReadAllText(path), _json);
@@ -80,9 +80,9 @@ internal sealed record RecordsIdentity(string Id, string Redis)
     }
 
     /// <exception cref="RedisException">The note can't be written.</exception>
-    public void WriteNote(string results, string cluster)
+    public void WriteMarker(string results, string cluster)
     {
-        var path = NoteIn(results, cluster);
+        var path = MarkerPath(results, cluster);
         var folder = Path.GetDirectoryName(path)!;
         var next = $"{path}.{Guid.NewGuid():N}";
         try

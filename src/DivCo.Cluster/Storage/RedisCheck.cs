@@ -10,7 +10,7 @@ internal static class RedisCheck
     /// </summary>
     private static readonly Version _oldest = new(6, 0);
 
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Connects to the server once and checks its version and settings.</summary>
     /// <returns>Warnings for the operator about persistence settings or errors that may make Redis lose data.</returns>
@@ -21,9 +21,7 @@ internal static class RedisCheck
         (options.AbortOnConnectFail, options.AllowAdmin) = (true, true);
         try
         {
-            await using var redis = await ConnectionMultiplexer
-                .ConnectAsync(options)
-                .WaitAsync(_patience, cancellation);
+            await using var redis = await ConnectionMultiplexer.ConnectAsync(options).WaitAsync(_timeout, cancellation);
             var server = redis.GetServers().FirstOrDefault(one => one.IsConnected && !one.IsReplica)
                 ?? throw new RedisException(
                     $"--redis: no Redis primary responds at {Describe(options)}; start Redis, or correct the address"
@@ -32,7 +30,7 @@ internal static class RedisCheck
                 ? throw new RedisException(
                     $"--redis: {Describe(options)} runs Redis {server.Version}; version {_oldest} or newer is required"
                 )
-                : Warnings(await server.InfoAsync("persistence").WaitAsync(_patience, cancellation));
+                : FindWarnings(await server.InfoAsync("persistence").WaitAsync(_timeout, cancellation));
         }
         catch (Exception e)
             when (e is RedisConnectionException or RedisTimeoutException or TimeoutException or RedisServerException)
@@ -57,11 +55,11 @@ internal static class RedisCheck
         {
             await using var redis = await ConnectionMultiplexer
                 .ConnectAsync(settings.ToConfiguration())
-                .WaitAsync(_patience);
+                .WaitAsync(_timeout);
             var database = redis.GetDatabase();
-            return await database.StringSetAsync(key, text, when: When.NotExists).WaitAsync(_patience)
+            return await database.StringSetAsync(key, text, when: When.NotExists).WaitAsync(_timeout)
                 ? text
-                : (await database.StringGetAsync(key).WaitAsync(_patience)).ToString();
+                : (await database.StringGetAsync(key).WaitAsync(_timeout)).ToString();
         }
         catch (Exception e)
             when (e is RedisConnectionException or RedisTimeoutException or TimeoutException or RedisServerException)
@@ -72,7 +70,7 @@ internal static class RedisCheck
 
     /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
     /// <param name="persistence">The section "persistence" of Redis' response to INFO.</param>
-    public static IReadOnlyList<string> Warnings(IGrouping<string, KeyValuePair<string, string>>[] persistence)
+    public static IReadOnlyList<string> FindWarnings(IGrouping<string, KeyValuePair<string, string>>[] persistence)
     {
         var facts = persistence.SelectMany(section => section).ToDictionary(fact => fact.Key, fact => fact.Value);
         List<string> warnings = [];

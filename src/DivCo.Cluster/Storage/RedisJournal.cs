@@ -24,7 +24,7 @@ internal sealed class RedisJournal(
 
     public async IAsyncEnumerable<JournalBatch> Read(string name, long after)
     {
-        var database = await Database();
+        var database = await GetDatabase();
         StreamEntry[] entries;
         do
         {
@@ -36,13 +36,13 @@ internal sealed class RedisJournal(
             }
         } while (entries.Length == Page);
 
-        await MustBePresent();
+        await EnsurePresent();
     }
 
     public async Task<bool> TryAppend(string name, long known, byte[] batch)
     {
-        await MustBePresent();
-        var database = await Database();
+        await EnsurePresent();
+        var database = await GetDatabase();
 
         // Two checks make the append a compare-and-swap. The first check is here: the last batch that the caller knows must exist, so that no batch
         // is missing. The second check is Redis' own: it rejects a batch number that is already taken.
@@ -67,8 +67,8 @@ internal sealed class RedisJournal(
 
     public async Task Trim(string name, long before)
     {
-        await MustBePresent();
-        var database = await Database();
+        await EnsurePresent();
+        var database = await GetDatabase();
         if (await database.StreamRangeAsync(Key(name), "-", "+", 1, Order.Descending) is [var newest])
         {
             await database.StreamTrimAsync(Key(name), (int)Math.Max(1, NumberOf(newest) - before + 1));
@@ -83,12 +83,12 @@ internal sealed class RedisJournal(
         }
     }
 
-    private Task MustBePresent() => records?.MustBePresent() ?? Task.CompletedTask;
+    private Task EnsurePresent() => records?.EnsurePresent() ?? Task.CompletedTask;
 
     private static long NumberOf(StreamEntry entry) =>
         long.Parse($"{entry.Id}".Split('-')[0], System.Globalization.CultureInfo.InvariantCulture);
 
-    private async Task<IDatabase> Database() => (await _redis.Value).GetDatabase();
+    private async Task<IDatabase> GetDatabase() => (await _redis.Value).GetDatabase();
 
     private RedisKey Key(string name) => $"{cluster.Value.ServiceId}/journal/{name}";
 }

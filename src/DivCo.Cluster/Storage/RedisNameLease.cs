@@ -31,7 +31,7 @@ internal sealed class RedisNameLease(
     private RedisKey Key => $"{cluster.Value.ServiceId}/{cluster.Value.ClusterId}/names/{local.Name}";
 
     public void Participate(ISiloLifecycle lifecycle) =>
-        lifecycle.Subscribe(nameof(RedisNameLease), ServiceLifecycleStage.First + 1, Take, Release);
+        lifecycle.Subscribe(nameof(RedisNameLease), ServiceLifecycleStage.First + 1, Acquire, Release);
 
     public async ValueTask DisposeAsync()
     {
@@ -44,14 +44,14 @@ internal sealed class RedisNameLease(
         _stop.Dispose();
     }
 
-    private async Task Take(CancellationToken cancellation)
+    private async Task Acquire(CancellationToken cancellation)
     {
         _redis = await ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration());
         using var retry = new PeriodicTimer(_retry, time);
-        using var patience = new CancellationTokenSource(_term + _renewal, time);
+        using var timeout = new CancellationTokenSource(_term + _renewal, time);
         while (!await _redis.GetDatabase().StringSetAsync(Key, _holder, _term, When.NotExists))
         {
-            if (patience.IsCancellationRequested)
+            if (timeout.IsCancellationRequested)
             {
                 throw new RedisException(
                     $"--name {local.Name}: a silo with this name is already running at {await _redis.GetDatabase().StringGetAsync(Key)}; stop it, or choose another name"

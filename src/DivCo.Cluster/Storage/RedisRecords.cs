@@ -42,11 +42,11 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     /// </returns>
     public async Task<bool> TryOpen(bool isReadOnly)
     {
-        var (stored, note) = (await ReadId(), RecordsIdentity.ReadNote(results, cluster));
-        switch (RecordsIdentity.Compare(stored, note?.Id, remembered: null))
+        var (stored, marker) = (await ReadId(), RecordsIdentity.ReadMarker(results, cluster));
+        switch (RecordsIdentity.Compare(stored, marker?.Id, remembered: null))
         {
             case RecordsFinding.Lost:
-                _loss = Explain(note!);
+                _loss = Explain(marker!);
                 return false;
             case RecordsFinding.New when isReadOnly && stored is null:
                 _loss = null;
@@ -57,9 +57,9 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
         }
 
         var current = new RecordsIdentity(stored!, Address);
-        if (note != current && !isReadOnly)
+        if (marker != current && !isReadOnly)
         {
-            current.WriteNote(results, cluster);
+            current.WriteMarker(results, cluster);
         }
 
         (_id, _loss) = (stored, null);
@@ -70,14 +70,14 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     public async Task<RecordsFinding> Refresh()
     {
         var stored = await ReadId();
-        var note = stored == _id ? null : RecordsIdentity.ReadNote(results, cluster);
-        var finding = RecordsIdentity.Compare(stored, note?.Id, _id);
-        _loss = finding == RecordsFinding.Present ? null : Explain(note);
+        var marker = stored == _id ? null : RecordsIdentity.ReadMarker(results, cluster);
+        var finding = RecordsIdentity.Compare(stored, marker?.Id, _id);
+        _loss = finding == RecordsFinding.Present ? null : Explain(marker);
         return finding;
     }
 
     /// <exception cref="RedisStorageException">The records are lost.</exception>
-    public async Task MustBePresent()
+    public async Task EnsurePresent()
     {
         if (await ReadId() != _id)
         {
@@ -95,7 +95,7 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
         // Write the identity to the results folder first. If the process crashes before Redis has the identity too, the records still count as lost,
         // and rebuilding them again is harmless.
         var id = RecordsIdentity.CreateId();
-        new RecordsIdentity(id, Address).WriteNote(results, cluster);
+        new RecordsIdentity(id, Address).WriteMarker(results, cluster);
         if (await SetId(id) != id)
         {
             throw new RedisException(
@@ -108,12 +108,12 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     /// <exception cref="RedisException">Redis has the records of another results folder.</exception>
     public async Task<RecordsFinding> Inspect()
     {
-        var (stored, note) = (await ReadId(), RecordsIdentity.ReadNote(results, cluster));
-        var finding = RecordsIdentity.Compare(stored, note?.Id, remembered: null);
+        var (stored, marker) = (await ReadId(), RecordsIdentity.ReadMarker(results, cluster));
+        var finding = RecordsIdentity.Compare(stored, marker?.Id, remembered: null);
         return finding == RecordsFinding.Lost && stored is not null
             ? throw new RedisException(
-                $"--redis: {Address} has the records of a different results folder; the records of {results} were last seen at {note!.Redis}. Correct the address. "
-                    + $"If this Redis server is the right one now, delete {RecordsIdentity.NoteIn(results, cluster)} first"
+                $"--redis: {Address} has the records of a different results folder; the records of {results} were last seen at {marker!.Redis}. Correct the address. "
+                    + $"If this Redis server is the right one now, delete {RecordsIdentity.MarkerPath(results, cluster)} first"
             )
             : finding;
     }
@@ -126,10 +126,10 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
         }
     }
 
-    /// <param name="note">The identity that is stored in the results folder. Null if the folder has none.</param>
-    private string Explain(RecordsIdentity? note)
+    /// <param name="marker">The identity that is stored in the results folder. Null if the folder has none.</param>
+    private string Explain(RecordsIdentity? marker)
     {
-        var last = note is null || note.Redis == Address ? "" : $" (last seen at {note.Redis})";
+        var last = marker is null || marker.Redis == Address ? "" : $" (last seen at {marker.Redis})";
         return $"the records of the sweeps in {results} are lost: they aren't in the Redis server at {Address}{last}. Redis was emptied, or the address is wrong. "
             + "Running trials continue and keep their checkpoints; until the records are back, no decisions are made and nothing is deleted. "
             + "Restore a backup of Redis or correct --redis, and the servers continue automatically. "
@@ -156,18 +156,18 @@ internal sealed class CheckedGrainStorage(IGrainStorage redis, RedisRecords reco
         await redis.ReadStateAsync(stateName, grainId, grainState);
 
         // Check after reading: if Redis was emptied before the read, the grain seems to have no stored state.
-        await records.MustBePresent();
+        await records.EnsurePresent();
     }
 
     public async Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
-        await records.MustBePresent();
+        await records.EnsurePresent();
         await redis.WriteStateAsync(stateName, grainId, grainState);
     }
 
     public async Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
-        await records.MustBePresent();
+        await records.EnsurePresent();
         await redis.ClearStateAsync(stateName, grainId, grainState);
     }
 }

@@ -29,11 +29,11 @@ internal sealed class VersionCheck(
 
     /// <summary>Returns the reason why a silo must not join the cluster. Null if the silo can join.</summary>
     /// <param name="recorded">The version that the cluster's silos last ran. Null if the cluster is new.</param>
-    /// <param name="living">Names of the other live silos.</param>
-    public static string? Refusal(string cluster, string own, string? recorded, IReadOnlyList<string> living) =>
-        recorded is null || recorded == own || living.Count == 0
+    /// <param name="liveSilos">Names of the other live silos.</param>
+    public static string? FindRefusal(string cluster, string own, string? recorded, IReadOnlyList<string> liveSilos) =>
+        recorded is null || recorded == own || liveSilos.Count == 0
             ? null
-            : $"this server has version {own}, but the cluster {cluster} runs version {recorded} ({string.Join(", ", living)}); install {recorded} here, or stop those servers first "
+            : $"this server has version {own}, but the cluster {cluster} runs version {recorded} ({string.Join(", ", liveSilos)}); install {recorded} here, or stop those servers first "
                 + "(a killed server counts as running for another half a minute)";
 
     private async Task Check(CancellationToken cancellation)
@@ -45,11 +45,11 @@ internal sealed class VersionCheck(
             var record = new GrainState<ClusterVersion>(new ClusterVersion());
             await storage.ReadStateAsync(StateName, cluster, record);
             if (
-                Refusal(
+                FindRefusal(
                     options.ClusterId,
                     options.Version,
                     record.RecordExists ? record.State?.Version : null,
-                    await Living(cancellation)
+                    await GetLiveSilos(cancellation)
                 ) is
                 { } refusal
             )
@@ -74,7 +74,7 @@ internal sealed class VersionCheck(
     /// Returns the other silos with a recent heartbeat. A killed silo sends no
     /// heartbeats, but stays in the membership table until another silo notices.
     /// </summary>
-    private async Task<IReadOnlyList<string>> Living(CancellationToken cancellation)
+    private async Task<IReadOnlyList<string>> GetLiveSilos(CancellationToken cancellation)
     {
         var silent = time.GetUtcNow().UtcDateTime - (3 * membership.Value.IAmAliveTablePublishTimeout);
         return

@@ -18,7 +18,7 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
     public IEnumerable<DroppedCheckpoint> FindLeftovers(IReadOnlyDictionary<int, TrialReport> reports) =>
         from entry in reports
         where entry.Value.Phase.HasEnded()
-        from name in Folder(entry.Key).Names()
+        from name in Folder(entry.Key).ListNames()
         select new DroppedCheckpoint(entry.Key, name);
 
     /// <summary>
@@ -32,24 +32,24 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
                 ? []
                 : await Task.Run(() =>
                     state
-                        .Doomed.Where(doomed =>
-                            !state.IsOrigin(doomed) && Delete(doomed, state.Trials[doomed.Trial].FirstEpoch)
+                        .Doomed.Where(dropped =>
+                            !state.IsOrigin(dropped) && Delete(dropped, state.Trials[dropped.Trial].FirstEpoch)
                         )
                         .ToList()
                 );
         return deleted.Count == 0 ? state : state with { Doomed = [.. state.Doomed.Except(deleted)] };
     }
 
-    private bool Delete(DroppedCheckpoint doomed, uint firstEpoch)
+    private bool Delete(DroppedCheckpoint dropped, uint firstEpoch)
     {
-        if (!CheckpointName.TryParse(doomed.Name, out _, out var epoch) || epoch < firstEpoch)
+        if (!CheckpointName.TryParse(dropped.Name, out _, out var epoch) || epoch < firstEpoch)
         {
             return true;
         }
 
         try
         {
-            Folder(doomed.Trial).Delete(doomed.Name);
+            Folder(dropped.Trial).Delete(dropped.Name);
             return true;
         }
         catch (CheckpointException e)

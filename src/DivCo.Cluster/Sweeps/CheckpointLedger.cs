@@ -49,8 +49,8 @@ internal static class CheckpointLedger
 
         var last = taken.TakeLast(policy.KeepLast);
         var best = taken
-            .Where(entry => Value(entry, spec) is not null)
-            .OrderByDescending(entry => Rank(Value(entry, spec)!.Value, spec))
+            .Where(entry => GetMetricValue(entry, spec) is not null)
+            .OrderByDescending(entry => Rank(GetMetricValue(entry, spec)!.Value, spec))
             .Take(policy.KeepBest);
         var kept = last.Concat(best).Select(entry => entry.Name).ToHashSet();
         return (
@@ -62,7 +62,7 @@ internal static class CheckpointLedger
     /// <summary>
     /// Returns the trial's latest value of the sweep's metric. Null if the trial has no value yet, or if the value is NaN or infinite.
     /// </summary>
-    public static double? Value(TrialRecord trial, SweepSpec spec)
+    public static double? GetMetricValue(TrialRecord trial, SweepSpec spec)
     {
         if (trial.Values.Count > 0)
         {
@@ -70,10 +70,10 @@ internal static class CheckpointLedger
             return double.IsFinite(value) ? value : null;
         }
 
-        return trial.Checkpoints.Count == 0 ? null : Value(trial.Checkpoints[^1], spec);
+        return trial.Checkpoints.Count == 0 ? null : GetMetricValue(trial.Checkpoints[^1], spec);
     }
 
-    private static double? Value(CheckpointEntry entry, SweepSpec spec) =>
+    private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
         entry.Metrics.TryGetValue(spec.Metric.Name, out var value) && double.IsFinite(value) ? value : null;
 
     private static double Rank(double value, SweepSpec spec) => spec.Metric.Goal == "minimize" ? -value : value;

@@ -22,12 +22,12 @@ internal static class CollapsePolicy
     /// <param name="reported">Indices of the trials that have new reports.</param>
     public static CoordinatorState Apply(CoordinatorState state, IEnumerable<int> reported)
     {
-        var (known, doomed) = (TrialList.Of(state.Trials), state.Doomed.ToList());
+        var (known, toDelete) = (TrialList.From(state.Trials), state.Doomed.ToList());
         var trials = reported
             .Select(index => known[index])
             .Select(trial =>
             {
-                trial = trial.Collapse is { Found: not null, IsAnswered: false } ? Answer(trial, state) : trial;
+                trial = trial.Collapse is { Found: not null, IsAnswered: false } ? HandleCollapse(trial, state) : trial;
                 if (!trial.Restarting || trial.Phase.IsLive())
                 {
                     return trial;
@@ -38,11 +38,11 @@ internal static class CollapsePolicy
                     return trial with { Restarting = false };
                 }
 
-                doomed.AddRange(trial.Checkpoints.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
+                toDelete.AddRange(trial.Checkpoints.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
                 return Restart(trial);
             })
             .ToList();
-        return state with { Trials = known.With(trials), Doomed = [.. doomed.Distinct()] };
+        return state with { Trials = known.With(trials), Doomed = [.. toDelete.Distinct()] };
     }
 
     /// <summary>Returns a trial's seed after a restart. <paramref name="restarts"/> is the number of restarts, including this one.</summary>
@@ -51,7 +51,7 @@ internal static class CollapsePolicy
             SHA256.HashData(Encoding.ASCII.GetBytes($"seed={seed}\nrestart={restarts}\n"))
         );
 
-    private static TrialRecord Answer(TrialRecord trial, CoordinatorState state)
+    private static TrialRecord HandleCollapse(TrialRecord trial, CoordinatorState state)
     {
         var answered = trial with { Collapse = trial.Collapse with { IsAnswered = true } };
         var restarts =
@@ -147,18 +147,18 @@ public sealed record CollapseWatch
             };
     }
 
-    private CollapseWatch Add(CollapseMetrics figures, string task)
+    private CollapseWatch Add(CollapseMetrics metricValues, string task)
     {
         var watch = this with
         {
-            Window = [.. Window.TakeLast(CollapseRule.Checkpoints - 1), figures],
-            BestVariance = Math.Max(BestVariance, figures.Variance ?? 0),
-            BestMargin = Math.Max(BestMargin, figures.Margin ?? 0),
+            Window = [.. Window.TakeLast(CollapseRule.Checkpoints - 1), metricValues],
+            BestVariance = Math.Max(BestVariance, metricValues.Variance ?? 0),
+            BestMargin = Math.Max(BestMargin, metricValues.Margin ?? 0),
         };
         return CollapseRule.FindCollapse(watch, task) is { } reason
             ? watch with
             {
-                Found = new CollapseFinding(figures.Step, reason, watch.Evidence()),
+                Found = new CollapseFinding(metricValues.Step, reason, watch.Evidence()),
             }
             : watch;
     }

@@ -63,27 +63,27 @@ internal static class CollapseRule
             return null;
         }
 
-        if (All(figures => figures.Variance < SameImage))
+        if (All(metricValues => metricValues.Variance < SameImage))
         {
             return $"{CollapseText.ModeCollapse}images of one {condition} are nearly identical: sample variance {Show(last.Variance)}; a healthy trial has at least {Show(SameImage)}";
         }
 
-        if (All(figures => figures.Variance < LostVariance * watch.BestVariance))
+        if (All(metricValues => metricValues.Variance < LostVariance * watch.BestVariance))
         {
             return $"{CollapseText.ModeCollapse}images of one {condition} became nearly identical: sample variance {Show(last.Variance)}, down from {Show(watch.BestVariance)}";
         }
 
-        if (watch.BestMargin >= ClearMargin && All(figures => figures.Margin < NoMargin))
+        if (watch.BestMargin >= ClearMargin && All(metricValues => metricValues.Margin < NoMargin))
         {
             return $"the contrastive loss no longer separates positives from negatives: margin {Show(last.Margin)}, down from {Show(watch.BestMargin)} (maximum 1)";
         }
 
-        if (All(figures => figures.LossD < Won))
+        if (All(metricValues => metricValues.LossD < Won))
         {
             return $"the discriminator has won: loss {Show(last.LossD)}, and below {Show(Won)} at the last {Checkpoints} checkpoints";
         }
 
-        return All(figures => figures.LossD < Saturated && figures.Variance < watch.BestVariance / 2)
+        return All(metricValues => metricValues.LossD < Saturated && metricValues.Variance < watch.BestVariance / 2)
             ? $"the discriminator recognizes every generated image, and diversity falls: loss {Show(last.LossD)}, sample variance {Show(last.Variance)}, down from {Show(watch.BestVariance)}"
             : null;
 
@@ -154,13 +154,13 @@ public sealed record CollapseMetrics(
     /// <summary>Returns the first loss or sample variance that isn't finite. Null if all are finite.</summary>
     internal static string? FindNotFinite(IReadOnlyDictionary<string, double> metrics) =>
         metrics
-            .Where(metric => !double.IsFinite(metric.Value) && IsJudged(metric.Key))
+            .Where(metric => !double.IsFinite(metric.Value) && IsMonitored(metric.Key))
             .Select(metric => metric.Key)
             .Order(StringComparer.Ordinal)
             .FirstOrDefault();
 
     // Only a loss or the sample variance shows a collapse. Other metrics may be NaN
     // without harm, for example those of an evaluation that had nothing to compare.
-    private static bool IsJudged(string metric) =>
+    private static bool IsMonitored(string metric) =>
         metric.StartsWith("loss_", StringComparison.Ordinal) || metric == MetricNames.SampleVariance;
 }

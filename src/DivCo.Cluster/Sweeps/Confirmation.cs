@@ -75,7 +75,8 @@ internal static class Confirmation
             return null;
         }
 
-        var (origin, place) = state.Rules == 0 ? OldOrigin(state, confirm) : Origin(state, confirm);
+        var (origin, place) =
+            state.Rules == 0 ? FindTrialToRepeatLegacy(state, confirm) : FindTrialToRepeat(state, confirm);
         var (index, drawn) = (state.Trials.Count, origin.Parameters.Clone());
 
         // Use only 53 bits of the hash, because parameter values are stored as doubles.
@@ -98,7 +99,7 @@ internal static class Confirmation
     /// Returns the trial to repeat next, and its rank. Rank 0 is the best. The best trial gets all its repeats first, then the second best, and so
     /// on.
     /// </summary>
-    private static (TrialRecord Trial, int Place) Origin(CoordinatorState state, Confirm confirm)
+    private static (TrialRecord Trial, int Place) FindTrialToRepeat(CoordinatorState state, Confirm confirm)
     {
         var repeats = state.Trials.Where(trial => trial.Repeats is not null).ToList();
         var best = TrialRanking.ByValue(state, trial => trial.Repeats is null).Trials;
@@ -114,10 +115,10 @@ internal static class Confirmation
     /// Chooses the trial to repeat as releases before 0.4 did, so that their sweeps can
     /// be replayed. Those releases ranked a halted trial by its expected final value.
     /// </summary>
-    private static (TrialRecord Trial, int Place) OldOrigin(CoordinatorState state, Confirm confirm)
+    private static (TrialRecord Trial, int Place) FindTrialToRepeatLegacy(CoordinatorState state, Confirm confirm)
     {
         var first = TrialSearch.MaxTrials(state) - (confirm.Top * confirm.Seeds);
-        var place = (state.Trials.Count - TrialList.Of(state.Trials).OwnCount - first) / confirm.Seeds;
+        var place = (state.Trials.Count - TrialList.From(state.Trials).OwnCount - first) / confirm.Seeds;
         var scores = TrialScores.Compute(
             state with
             {

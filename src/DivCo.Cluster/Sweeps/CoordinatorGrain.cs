@@ -24,7 +24,7 @@ internal sealed class CoordinatorGrain(
     private readonly LiveTrials _live = new(time, log);
     private SweepMeter _meter = null!;
     private SweepRecord _record = null!;
-    private SweepReader _reading = null!;
+    private SweepReader _reader = null!;
     private CheckpointCleanup _removal = null!;
     private SweepFiles _files = null!;
     private SweepTimer _timer = null!;
@@ -37,8 +37,8 @@ internal sealed class CoordinatorGrain(
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
         _meter = new SweepMeter(Id, log);
-        _record = new SweepRecord(Id, head, journal, new DecisionFile(options.GetSweepFolder(Id)), _live.Touch);
-        _reading = new SweepReader(Id, _record, _live, options, GrainFactory);
+        _record = new SweepRecord(Id, head, journal, new DecisionFile(options.GetSweepFolder(Id)), _live.BumpRevision);
+        _reader = new SweepReader(Id, _record, _live, options, GrainFactory);
         _removal = new CheckpointCleanup(Id, options, time, log);
         _files = new SweepFiles(Id, options.GetSweepFolder(Id), MlflowClient.FromEnvironment(), time, log);
         _timer = new SweepTimer(this, Advance);
@@ -90,16 +90,16 @@ internal sealed class CoordinatorGrain(
             DeactivateOnIdle(); // load the state again at the next call: 'divco restore' may have added the sweep by then
         }
 
-        return _reading.Sweep(withTrials, changedAfter);
+        return _reader.GetSweep(withTrials, changedAfter);
     }
 
-    public Task<ListTrialsResponse?> List(ListTrialsRequest request) => _reading.Page(request);
+    public Task<ListTrialsResponse?> List(ListTrialsRequest request) => _reader.GetPage(request);
 
-    public Task<Trial?> Trial(int index) => _reading.Trial(index);
+    public Task<Trial?> Trial(int index) => _reader.GetTrial(index);
 
-    public Task<DeviceUsage?> GetUsage() => _reading.GetUsage();
+    public Task<DeviceUsage?> GetUsage() => _reader.GetUsage();
 
-    public Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial) => Task.FromResult(_reading.Checkpoints(trial));
+    public Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial) => Task.FromResult(_reader.GetCheckpoints(trial));
 
     public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepPlan.Stop(state, trial), null));
 
@@ -123,7 +123,7 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(null, refusal);
         }
 
-        var last = _reading.GetLastKnown();
+        var last = _reader.GetLastKnown();
         await _files.Delete();
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id, DeviceUsage.Create(State));
         await Write(next);
@@ -153,10 +153,10 @@ internal sealed class CoordinatorGrain(
     {
         try
         {
-            for (var round = 0; round < MaxRounds && (round == 0 || _live.HasNews(State.Live())); round++)
+            for (var round = 0; round < MaxRounds && (round == 0 || _live.HasUpdates(State.Live())); round++)
             {
                 var reports = await _live.SendOrders([.. State.Live()], trial =>
-                    _reading.Grain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial))
+                    _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial))
                 );
                 var known = SweepPlan.MarkForDeletion(
                     SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports),
@@ -166,7 +166,7 @@ internal sealed class CoordinatorGrain(
                 await Write(await _removal.Delete(State));
             }
 
-            _files.Update(_reading.GetLastKnown, State.IsAtRest());
+            _files.Update(_reader.GetLastKnown, State.IsAtRest());
             await (State.IsAtRest() ? _timer.Stop() : Task.CompletedTask);
             _isBlocked = false;
         }
@@ -199,7 +199,7 @@ internal sealed class CoordinatorGrain(
         }
 
         await Start(next);
-        return new SweepChange(_reading.GetLastKnown());
+        return new SweepChange(_reader.GetLastKnown());
     }
 
     /// <summary>Saves a change that a user asked for, and starts the timer unless the sweep has ended.</summary>
@@ -307,7 +307,7 @@ internal sealed class SweepMeter(string id, ILogger log)
         _count.SetState(now.Spec is null || now.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(now.Phase));
         if (before is not null && (before.Spec is null || before.Phase != now.Phase))
         {
-            ClusterTelemetry.CountSweepTransition(ClusterTelemetry.ToSnakeCase(now.Phase), SweepPlan.Cause(now));
+            ClusterTelemetry.CountSweepTransition(ClusterTelemetry.ToSnakeCase(now.Phase), SweepPlan.GetCause(now));
             log.LogInformation("{Sweep}: {Phase}, {Reason}", id, now.Phase, now.Reason);
         }
     }

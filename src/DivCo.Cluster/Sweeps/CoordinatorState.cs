@@ -293,18 +293,18 @@ internal static class SweepPhases
     /// <summary>Returns true if a trial is training, or will train as soon as it has devices.</summary>
     public static bool IsLive(this TrialPhase phase) => phase is TrialPhase.Queued or TrialPhase.Running;
 
-    public static IEnumerable<TrialRecord> Live(this CoordinatorState state) => TrialList.Of(state.Trials).Live;
+    public static IEnumerable<TrialRecord> Live(this CoordinatorState state) => TrialList.From(state.Trials).Live;
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>
         state.Spec is null || (state.Phase.HasEnded() && state.Doomed.All(state.IsOrigin));
 
     /// <summary>Returns true if this checkpoint can't be deleted yet, because another trial will start from it.</summary>
-    public static bool IsOrigin(this CoordinatorState state, DroppedCheckpoint doomed) =>
+    public static bool IsOrigin(this CoordinatorState state, DroppedCheckpoint toDelete) =>
         state
             .Wanted.Select(wanted => wanted.Origin)
             .Concat(state.Live().Where(trial => trial.Checkpoints.Count == 0).Select(trial => trial.Origin))
-            .Any(origin => origin?.Trial == doomed.Trial && origin.Checkpoint == doomed.Name);
+            .Any(origin => origin?.Trial == toDelete.Trial && origin.Checkpoint == toDelete.Name);
 
     public static bool HasEnded(this SweepPhase phase) =>
         phase is SweepPhase.Stopped or SweepPhase.Succeeded or SweepPhase.Failed;

@@ -15,7 +15,7 @@ internal sealed class DecisionFile(string folder)
     private readonly List<SweepEvent> _pending = [];
 
     /// <summary>Length to which the first write truncates the file. Null after the first write.</summary>
-    private long? _cutTo;
+    private long? _truncateTo;
 
     private string Path => System.IO.Path.Combine(folder, Name);
 
@@ -29,7 +29,7 @@ internal sealed class DecisionFile(string folder)
     /// </param>
     public void Open(long length, IEnumerable<SweepEvent> since)
     {
-        _cutTo = length;
+        _truncateTo = length;
         _pending.AddRange(since);
     }
 
@@ -114,7 +114,7 @@ internal sealed class DecisionFile(string folder)
             return;
         }
 
-        CutOnce();
+        TruncateOnce();
         var text = new StringBuilder();
         foreach (var one in _pending)
         {
@@ -146,11 +146,11 @@ internal sealed class DecisionFile(string folder)
     }
 
     /// <summary>Removes the lines that the journal still has, because the next write appends them again.</summary>
-    private void CutOnce()
+    private void TruncateOnce()
     {
         try
         {
-            if (_cutTo is { } length && File.Exists(Path) && new FileInfo(Path).Length > length)
+            if (_truncateTo is { } length && File.Exists(Path) && new FileInfo(Path).Length > length)
             {
                 using var file = new FileStream(Path, FileMode.Open, FileAccess.Write, FileShare.Read);
                 file.SetLength(length);
@@ -161,6 +161,6 @@ internal sealed class DecisionFile(string folder)
             // The lines will be in the file twice. Readers skip the repetitions.
         }
 
-        _cutTo = null;
+        _truncateTo = null;
     }
 }

@@ -11,26 +11,26 @@ internal static class EarlyStopping
     /// <summary>
     /// Applies the stopping rule to every trial with a new checkpoint. With population-based training, also applies it to every paused trial.
     /// </summary>
-    public static CoordinatorState Judge(CoordinatorState state)
+    public static CoordinatorState ApplyRule(CoordinatorState state)
     {
-        var waits = state.Rules > 0 && SearchMethods.Of(state.Spec!.Method).Replaces;
-        if (state.Spec!.EarlyTerminate is not { } settings || !state.Trials.Any(IsJudged))
+        var waits = state.Rules > 0 && SearchMethods.Get(state.Spec!.Method).Replaces;
+        if (state.Spec!.EarlyTerminate is not { } settings || !state.Trials.Any(NeedsDecision))
         {
             return state;
         }
 
-        var (rule, curves) = (StoppingRules.Of(settings.Type), TrialScores.Curves(state));
+        var (rule, curves) = (StoppingRules.Get(settings.Type), TrialScores.BuildCurves(state));
         return state with
         {
             Trials =
             [
                 .. state.Trials.Select(trial =>
-                    IsJudged(trial) ? Apply(state, trial, rule.Judge(curves, curves.Trials[trial.Index])) : trial
+                    NeedsDecision(trial) ? Apply(state, trial, rule.Decide(curves, curves.Trials[trial.Index])) : trial
                 ),
             ],
         };
 
-        bool IsJudged(TrialRecord trial) => IsDue(state, trial) || (waits && trial.Phase == TrialPhase.Paused);
+        bool NeedsDecision(TrialRecord trial) => IsDue(state, trial) || (waits && trial.Phase == TrialPhase.Paused);
     }
 
     /// <summary>
@@ -47,7 +47,7 @@ internal static class EarlyStopping
             return null;
         }
 
-        var (rule, curves) = (StoppingRules.Of(settings.Type), TrialScores.Curves(state));
+        var (rule, curves) = (StoppingRules.Get(settings.Type), TrialScores.BuildCurves(state));
         var rungs = curves
             .Trials.Where(curve => curve.IsPaused && !curve.IsLost)
             .GroupBy(curve => curve.Rung ?? state.Trials[curve.Index].JudgedAt)
@@ -56,7 +56,7 @@ internal static class EarlyStopping
         {
             foreach (var curve in rung.OrderBy(curve => curve.ScoreAt(rung.Key)).ThenBy(curve => curve.Index))
             {
-                var verdict = rule.Judge(curves, curve);
+                var verdict = rule.Decide(curves, curve);
                 if (verdict.Action == TrialAction.Continue)
                 {
                     return Resume(state, state.Trials[curve.Index], verdict);
@@ -81,7 +81,7 @@ internal static class EarlyStopping
             Judged = verdict.Reason,
             Rung = verdict.Rung ?? trial.Rung,
         };
-        return state with { Trials = TrialList.Of(state.Trials).With([resumed]) };
+        return state with { Trials = TrialList.From(state.Trials).With([resumed]) };
     }
 
     private static TrialRecord Apply(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)
@@ -100,15 +100,15 @@ internal static class EarlyStopping
                 };
         }
 
-        var judged = trial with
+        var updated = trial with
         {
             JudgedAt = trial.Values[^1].Step,
             Judged = verdict.Reason,
             Rung = state.Rules == 0 ? 0 : verdict.Rung ?? trial.Rung,
         };
         return verdict.Action == TrialAction.Continue
-            ? judged
-            : judged with
+            ? updated
+            : updated with
             {
                 Stop = true,
                 Halt = verdict.Action == TrialAction.Pause ? TrialHalt.Pause : TrialHalt.Stop,

@@ -48,7 +48,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
 
     /// <summary>Gives the sweep and these trials a new revision.</summary>
     /// <param name="batch">Number of the latest journal batch of the sweep. 0 if nothing was written.</param>
-    public void Touch(long batch, IEnumerable<int> trials)
+    public void BumpRevision(long batch, IEnumerable<int> trials)
     {
         Revision = Math.Max(Revision + 1, batch << BitsBetweenBatches);
         _first ??= Revision;
@@ -96,7 +96,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     }
 
     /// <summary>Returns true if a live trial hasn't received its current instructions yet, or has reported a change.</summary>
-    public bool HasNews(IEnumerable<TrialRecord> live) =>
+    public bool HasUpdates(IEnumerable<TrialRecord> live) =>
         live.Any(trial =>
             !_sentOrders.TryGetValue(trial.Index, out var sent)
             || sent != OrderOf(trial)
@@ -155,7 +155,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
 
         if (changed.Count > 0)
         {
-            Touch(batch: 0, changed.Select(entry => entry.Key));
+            BumpRevision(batch: 0, changed.Select(entry => entry.Key));
         }
 
         return reports;

@@ -35,7 +35,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
             SubmittedBy = summary?.Status.HasSubmittedBy == true ? summary.Status.SubmittedBy : null,
             Team = summary?.Status.HasTeam == true ? summary.Status.Team : null,
             EarlierTurns = decisions[^1].Turn,
-            Trials = TrialList.Of([
+            Trials = TrialList.From([
                 .. decided.Trials.Select(trial =>
                 {
                     var resolved = SweepPlan.Resolve(decided.Spec!, trial);
@@ -58,7 +58,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
             state,
             [
                 .. SweepEvent
-                    .Between(decided, state, SweepEventKind.Asked)
+                    .Diff(decided, state, SweepEventKind.Asked)
                     .Select(one => one with { Turn = state.EarlierTurns + 1, At = state.DecidedAt }),
             ]
         );
@@ -92,7 +92,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
             Epoch = Math.Max(shown?.Epoch ?? 0, results.Checkpoints.HighestEpoch),
             FirstEpoch = results.Checkpoints.HighestEpoch + 1,
             Checkpoints = checkpoints,
-            Values = SweepPlan.Values(spec, trial.Values, checkpoints),
+            Values = SweepPlan.MergeValues(spec, trial.Values, checkpoints),
             Collapse = Complete(trial.Collapse, new CollapseWatch().Add(evaluated, trial.Resolved), shown?.Collapse),
             Reused = shown?.Reused is { } reused ? new ReusedSteps(reused.TrialId, reused.Steps) : null,
         };

@@ -126,7 +126,7 @@ internal sealed record SweepEvent
         JsonSerializer.Deserialize<SweepEvent>(line, _json) ?? throw new JsonException("the line is null");
 
     /// <summary>Lists what changed from one state to the next.</summary>
-    public static IEnumerable<SweepEvent> Between(CoordinatorState before, CoordinatorState after, SweepEventKind kind)
+    public static IEnumerable<SweepEvent> Diff(CoordinatorState before, CoordinatorState after, SweepEventKind kind)
     {
         var ofSweep = new SweepEvent
         {
@@ -145,12 +145,9 @@ internal sealed record SweepEvent
             yield return ofSweep;
         }
 
-        foreach (var trial in TrialList.Of(after.Trials).ChangedSince(TrialList.Of(before.Trials)))
+        foreach (var trial in TrialList.From(after.Trials).ChangedSince(TrialList.From(before.Trials)))
         {
-            if (
-                Between(trial.Index < before.Trials.Count ? before.Trials[trial.Index] : null, trial, kind) is
-                { } changed
-            )
+            if (Diff(trial.Index < before.Trials.Count ? before.Trials[trial.Index] : null, trial, kind) is { } changed)
             {
                 yield return changed;
             }
@@ -222,7 +219,7 @@ internal sealed record SweepEvent
             Retries = Retries ?? old.Retries,
             Resolved = Restarts is null ? old.Resolved : null,
         };
-        return state with { Trials = TrialList.Of(state.Trials).With([trial]) };
+        return state with { Trials = TrialList.From(state.Trials).With([trial]) };
     }
 
     private CheckpointEntry Entry(string name)
@@ -231,7 +228,7 @@ internal sealed record SweepEvent
         return new CheckpointEntry(name, "", "", step, epoch, [], "", StateSha256 ?? "", At);
     }
 
-    private static SweepEvent? Between(TrialRecord? before, TrialRecord after, SweepEventKind kind)
+    private static SweepEvent? Diff(TrialRecord? before, TrialRecord after, SweepEventKind kind)
     {
         var old = before ?? new TrialRecord { Index = after.Index, Parameters = after.Parameters };
         var last = old.Restarts == after.Restarts && old.Values.Count > 0 ? old.Values[^1].Step : -1;

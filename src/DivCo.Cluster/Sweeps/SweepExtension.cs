@@ -100,9 +100,9 @@ internal static class SweepExtension
             (
                 SweepPlan.FindResumeRefusal(state with { Spec = next }, null)
                 ?? Join(SweepSpecRules.Check(next).Concat(Check(state, next)))
-                ?? TooMany(state, next, 0)
-                ?? TooManyFailed(state, next)
-                ?? (moreTrials > 0 ? UsedUp(state, next) : null)
+                ?? CheckTrialLimit(state, next, 0)
+                ?? CheckFailureLimit(state, next)
+                ?? (moreTrials > 0 ? CheckExhausted(state, next) : null)
             )
                 is { } refusal
             ? (null, refusal)
@@ -115,35 +115,35 @@ internal static class SweepExtension
     /// </summary>
     private static int CountOutside(CoordinatorState state, SweepSpec grid)
     {
-        if (grid.Method != SearchMethods.Grid || grid.Limits.MaxTrials != GridSize.Of(grid))
+        if (grid.Method != SearchMethods.Grid || grid.Limits.MaxTrials != GridSize.Compute(grid))
         {
             return 0;
         }
 
-        var space = SweepSpace.Of(grid);
+        var space = SweepSpace.Create(grid);
         return state.Trials.Count(trial => !trial.IsOwn && space.Locate(trial.Parameters.Fields) is null);
     }
 
-    private static string? UsedUp(CoordinatorState state, SweepSpec spec) =>
-        TriedCombinations.Of(SweepPlan.UpgradeRules(state) with { Spec = spec })?.AreUsedUp == true
+    private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>
+        TriedCombinations.Find(SweepPlan.UpgradeRules(state) with { Spec = spec })?.AreExhausted == true
             ? "every combination of the searched values has been trained, and the same settings give the same weights; add values in the sweep file, or add seed to the searched parameters"
             : null;
 
     private static string? Join(IEnumerable<Violation> violations) =>
         violations.ToList() is { Count: > 0 } found ? string.Join("; ", found) : null;
 
-    private static string? TooMany(CoordinatorState state, SweepSpec spec, int more) =>
+    private static string? CheckTrialLimit(CoordinatorState state, SweepSpec spec, int more) =>
         spec.Limits.MaxTrials + state.Trials.Count(trial => trial.IsOwn) + state.Wanted.Count + more is var all
         && all > SweepLimits.MaxTrials
             ? $"the sweep would have {all} trials, but at most {SweepLimits.MaxTrials} are allowed; ask for fewer"
             : null;
 
-    private static string? TooManyFailed(CoordinatorState state, SweepSpec spec) =>
+    private static string? CheckFailureLimit(CoordinatorState state, SweepSpec spec) =>
         SweepPlan.HasTooManyFailures(state, spec)
-            ? $"{CountText.Format(SweepPlan.Failures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}), so the sweep would stop immediately; resume the sweep first to retry them, or raise limits.max_failed"
+            ? $"{CountText.Format(SweepPlan.CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}), so the sweep would stop immediately; resume the sweep first to retry them, or raise limits.max_failed"
             : null;
 
-    private static string? MissingValue(CoordinatorState state, Struct given) =>
+    private static string? FindMissingValue(CoordinatorState state, Struct given) =>
         given.Fields.Count == 0 && state.Spec!.Parameters.Count > 0
             ? $"give at least one value, such as {state.Spec.Parameters.Keys.Order(StringComparer.Ordinal).First()}=...; to let the search choose all values, run divco extend"
             : null;
@@ -207,10 +207,10 @@ internal static class SweepExtension
             (
                 SweepPlan.FindResumeRefusal(state, null)
                 ?? missing
-                ?? (origin is null ? MissingValue(state, given) : null)
+                ?? (origin is null ? FindMissingValue(state, given) : null)
                 ?? Join(Check(state, given).Concat(origin is null ? [] : CheckFixed(state, given)))
-                ?? TooMany(state, state.Spec!, seeds)
-                ?? TooManyFailed(state, state.Spec!)
+                ?? CheckTrialLimit(state, state.Spec!, seeds)
+                ?? CheckFailureLimit(state, state.Spec!)
             ) is
             { } refusal
         )
@@ -252,7 +252,7 @@ internal static class SweepExtension
         }
 
         var trial = state.Trials[request.From];
-        var steps = request.HasSteps ? request.Steps : SweepPlan.Steps(state.Spec!, trial);
+        var steps = request.HasSteps ? request.Steps : SweepPlan.GetLastStep(state.Spec!, trial);
         var checkpoint = request.HasFromStep
             ? trial.Checkpoints.LastOrDefault(entry => entry.Step == request.FromStep)
             : trial.Checkpoints.LastOrDefault();
@@ -272,7 +272,7 @@ internal static class SweepExtension
     /// <summary>Finds parameters that a user can't set for a trial that starts from a checkpoint.</summary>
     private static IEnumerable<Violation> CheckFixed(CoordinatorState state, Struct given) =>
         from path in given.Fields.Keys
-        where state.Spec!.Parameters.ContainsKey(path) && !TrialFields.Of(path).MayChange
+        where state.Spec!.Parameters.ContainsKey(path) && !TrialFields.Get(path).MayChange
         select new Violation(
             path,
             $"affects the shape of the networks or the data, so a trial that starts from a checkpoint can't change it; such a trial can change {string.Join(", ", TrialFields.All.Where(field => field.MayChange).Select(field => field.Path))}"

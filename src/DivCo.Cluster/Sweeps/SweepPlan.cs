@@ -46,7 +46,7 @@ internal static class SweepPlan
             return state;
         }
 
-        var (known, doomed) = (TrialList.Of(state.Trials), state.Doomed.ToList());
+        var (known, toDelete) = (TrialList.From(state.Trials), state.Doomed.ToList());
         var trials = reports
             .Keys.Select(index => known[index])
             .Select(trial =>
@@ -63,7 +63,7 @@ internal static class SweepPlan
                     state.Spec!,
                     resolved.Checkpoint
                 );
-                doomed.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
+                toDelete.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
                 return TimeLimits.CountTrainingTime(trial, report.Phase, state.DecidedAt) with
                 {
                     Phase =
@@ -75,7 +75,7 @@ internal static class SweepPlan
                             ? trial.Judged
                             : report.Reason,
                     Resolved = resolved,
-                    Values = Values(state.Spec!, trial.Values, report.Proposals),
+                    Values = MergeValues(state.Spec!, trial.Values, report.Proposals),
                     Epoch = report.Epoch,
                     Step = report.Step,
                     Metrics = report.Metrics,
@@ -92,7 +92,7 @@ internal static class SweepPlan
                 };
             })
             .ToList();
-        return CollapsePolicy.Apply(state with { Trials = known.With(trials), Doomed = doomed }, reports.Keys);
+        return CollapsePolicy.Apply(state with { Trials = known.With(trials), Doomed = toDelete }, reports.Keys);
     }
 
     /// <summary>Marks checkpoint folders for deletion if the sweep's record doesn't list them.</summary>
@@ -124,7 +124,7 @@ internal static class SweepPlan
             AtOnce = state.Spec.Limits.MaxConcurrent,
             // Population-based training compares trials while they train, and starts them from
             // each other's checkpoints. So its trials can't reuse results of earlier trials.
-            Fresh = state.Fresh || SearchMethods.Of(state.Spec.Method).Replaces,
+            Fresh = state.Fresh || SearchMethods.Get(state.Spec.Method).Replaces,
             MaxHours = state.Spec.Limits.HasMaxTrialHours ? state.Spec.Limits.MaxTrialHours : null,
             Owner = state.SubmittedBy,
             Team = state.Team,
@@ -157,26 +157,26 @@ internal static class SweepPlan
         {
             state = Stop(
                 state,
-                $"{CountText.Format(Failures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(trial => IsFailure(state, trial)).Reason}"
+                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(trial => IsFailure(state, trial)).Reason}"
             );
         }
 
-        state = EarlyStopping.Judge(TimeLimits.Apply(state));
-        var (active, atHand, total) = (state.Live().Count(), TrialSearch.MaxLive(state), TrialSearch.MaxTrials(state));
-        while (state.StopReason is null && active < atHand)
+        state = EarlyStopping.ApplyRule(TimeLimits.Apply(state));
+        var (active, maxLive, total) = (state.Live().Count(), TrialSearch.MaxLive(state), TrialSearch.MaxTrials(state));
+        while (state.StopReason is null && active < maxLive)
         {
             if (EarlyStopping.Promote(state) is { } promoted)
             {
                 state = promoted;
             }
             else if (
-                (state.Wanted.Count > 0 || state.Trials.Count - TrialList.Of(state.Trials).OwnCount < total)
+                (state.Wanted.Count > 0 || state.Trials.Count - TrialList.From(state.Trials).OwnCount < total)
                 && TrialSearch.DrawNext(state) is { } drawn
             )
             {
                 state = state with
                 {
-                    Trials = TrialList.Of(state.Trials).With([drawn with { Resolved = Resolve(spec, drawn) }]),
+                    Trials = TrialList.From(state.Trials).With([drawn with { Resolved = Resolve(spec, drawn) }]),
                     Wanted = [.. state.Wanted.Skip(1)],
                 };
             }
@@ -188,14 +188,14 @@ internal static class SweepPlan
             active++;
         }
 
-        return active > 0 ? state with { Reason = Progress(state, total) } : End(state, total);
+        return active > 0 ? state with { Reason = DescribeProgress(state, total) } : End(state, total);
     }
 
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
     public static CoordinatorState End(CoordinatorState state) => End(state, TrialSearch.MaxTrials(state));
 
     /// <summary>Returns the reason for the sweep's phase in one word, for metrics.</summary>
-    public static string Cause(CoordinatorState state) =>
+    public static string GetCause(CoordinatorState state) =>
         state.Phase switch
         {
             SweepPhase.Running => state.Trials.Count == 0 ? "submitted" : "resumed",
@@ -204,7 +204,7 @@ internal static class SweepPlan
         };
 
     /// <summary>Counts failed trials. Doesn't count trials that diverged, because their settings are at fault, not the cluster.</summary>
-    public static int Failures(CoordinatorState state) => state.Trials.Count(trial => IsFailure(state, trial));
+    public static int CountFailures(CoordinatorState state) => state.Trials.Count(trial => IsFailure(state, trial));
 
     /// <summary>
     /// Returns true if a trial counts towards <c>limits.max_failed</c>. A trial that
@@ -215,8 +215,8 @@ internal static class SweepPlan
 
     /// <summary>Returns true if more trials have failed than <c>limits.max_failed</c> allows.</summary>
     public static bool HasTooManyFailures(CoordinatorState state, SweepSpec spec) =>
-        TrialList.Of(state.Trials).CountOf(TrialPhase.Failed) > spec.Limits.MaxFailed
-        && Failures(state) > spec.Limits.MaxFailed;
+        TrialList.From(state.Trials).CountOf(TrialPhase.Failed) > spec.Limits.MaxFailed
+        && CountFailures(state) > spec.Limits.MaxFailed;
 
     /// <summary>
     /// Returns true if the new state must be saved. That isn't necessary if only steps and losses changed, because the trials store those too.
@@ -231,11 +231,11 @@ internal static class SweepPlan
         || before.Inexact != after.Inexact
         || !before.Doomed.SequenceEqual(after.Doomed)
         || before.Trials.Count != after.Trials.Count
-        || Changed(before, after).Any();
+        || FindChangedTrials(before, after).Any();
 
     /// <summary>Returns the indices of the trials that a decision added or changed.</summary>
-    public static IEnumerable<int> Changed(CoordinatorState before, CoordinatorState after) =>
-        from trial in TrialList.Of(after.Trials).ChangedSince(TrialList.Of(before.Trials))
+    public static IEnumerable<int> FindChangedTrials(CoordinatorState before, CoordinatorState after) =>
+        from trial in TrialList.From(after.Trials).ChangedSince(TrialList.From(before.Trials))
         where trial.Index >= before.Trials.Count || IsDecision(before.Trials[trial.Index], trial)
         select trial.Index;
 
@@ -307,7 +307,7 @@ internal static class SweepPlan
 
             return trial.Phase is TrialPhase.Stopped or TrialPhase.Failed or TrialPhase.Paused
                 ? null
-                : $"trial {one} is {Word(trial.Phase)}; only stopped, paused and failed trials can be resumed";
+                : $"trial {one} is {FormatPhase(trial.Phase)}; only stopped, paused and failed trials can be resumed";
         }
 
         if (state.Phase == SweepPhase.Stopping)
@@ -420,7 +420,7 @@ internal static class SweepPlan
     }
 
     /// <summary>Returns the step at which the trial ends.</summary>
-    public static int Steps(SweepSpec spec, TrialRecord trial) =>
+    public static int GetLastStep(SweepSpec spec, TrialRecord trial) =>
         trial.Parameters.Fields.TryGetValue("steps", out var drawn) ? (int)drawn.NumberValue : spec.Trial.Steps;
 
     private static bool IsDecision(TrialRecord before, TrialRecord after) =>
@@ -442,7 +442,7 @@ internal static class SweepPlan
     /// Adds the metric values of new checkpoints to the known ones. If the trial repeats
     /// steps after it was resumed, the values are the same, so these steps are skipped.
     /// </summary>
-    public static IReadOnlyList<StepValues> Values(
+    public static IReadOnlyList<StepValues> MergeValues(
         SweepSpec spec,
         IReadOnlyList<StepValues> known,
         IReadOnlyList<CheckpointEntry> proposals
@@ -486,7 +486,7 @@ internal static class SweepPlan
                 HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed
                 : TimeLimits.IsOver(state) ? SweepPhase.Succeeded
                 : SweepPhase.Stopped;
-            return state with { Phase = phase, Reason = Progress(state, total) };
+            return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }
 
         var stopped = state.Trials.Any(trial => trial.Phase == TrialPhase.Stopped && trial.Halt == TrialHalt.None);
@@ -496,28 +496,28 @@ internal static class SweepPlan
                 stopped ? SweepPhase.Stopped
                 : succeeded > 0 || failed == 0 ? SweepPhase.Succeeded
                 : SweepPhase.Failed,
-            Reason = $"{Progress(state, total)}{UsedUp(state, total)}",
+            Reason = $"{DescribeProgress(state, total)}{ExplainExhaustion(state, total)}",
         };
     }
 
     /// <summary>Explains why a sweep has fewer trials than its limit allows. Empty if the search can still find new settings.</summary>
-    private static string UsedUp(CoordinatorState state, int total)
+    private static string ExplainExhaustion(CoordinatorState state, int total)
     {
-        var isUsedUp = state.Spec!.Limits.MaxTrials > total && TriedCombinations.Of(state)?.AreUsedUp == true;
-        return isUsedUp
+        var isExhausted = state.Spec!.Limits.MaxTrials > total && TriedCombinations.Find(state)?.AreExhausted == true;
+        return isExhausted
             ? ": the searched values have no more combinations; to train the same settings again, add seed to the searched parameters"
             : "";
     }
 
-    private static string Word(TrialPhase phase) => phase.ToString().ToLowerInvariant();
+    private static string FormatPhase(TrialPhase phase) => phase.ToString().ToLowerInvariant();
 
-    private static string Progress(CoordinatorState state, int total)
+    private static string DescribeProgress(CoordinatorState state, int total)
     {
-        var trials = TrialList.Of(state.Trials);
+        var trials = TrialList.From(state.Trials);
         var counts =
             from phase in Enum.GetValues<TrialPhase>()
             where trials.CountOf(phase) > 0
-            select $"{trials.CountOf(phase)} {Word(phase)}";
+            select $"{trials.CountOf(phase)} {FormatPhase(phase)}";
         var why = state.StopReason is null ? "" : $"{state.StopReason}; ";
         return $"{why}{string.Join(", ", counts)} of {CountText.Format(total, "trial")}";
     }

@@ -21,7 +21,7 @@ internal sealed class SweepReader(
     private (long Revision, TrialRanking Ranking)? _ranked;
 
     /// <param name="changedAfter">A revision number: only trials that changed after this revision are returned. 0 returns all trials.</param>
-    public async Task<Sweep?> Sweep(bool withTrials, ulong changedAfter)
+    public async Task<Sweep?> GetSweep(bool withTrials, ulong changedAfter)
     {
         var state = withTrials ? await Refresh() : record.State;
         return state.Spec is null
@@ -35,13 +35,13 @@ internal sealed class SweepReader(
             );
     }
 
-    public async Task<ListTrialsResponse?> Page(ListTrialsRequest request)
+    public async Task<ListTrialsResponse?> GetPage(ListTrialsRequest request)
     {
         var state = await Refresh();
-        return state.Spec is null ? null : SweepView.Page(id, request, state, Rank(state), live, options);
+        return state.Spec is null ? null : SweepView.CreatePage(id, request, state, Rank(state), live, options);
     }
 
-    public async Task<Trial?> Trial(int index)
+    public async Task<Trial?> GetTrial(int index)
     {
         var state = await Refresh();
         if (index >= state.Trials.Count)
@@ -49,8 +49,8 @@ internal sealed class SweepReader(
             return null;
         }
 
-        var view = SweepView.Full(id, state, state.Trials[index], Rank(state), live, options);
-        view.Events.AddRange(await Grain(index).Events());
+        var view = SweepView.CreateFullTrial(id, state, state.Trials[index], Rank(state), live, options);
+        view.Events.AddRange(await GetTrialGrain(index).Events());
         return view;
     }
 
@@ -64,7 +64,7 @@ internal sealed class SweepReader(
     /// Returns the checkpoints that are kept for a trial, oldest first, including
     /// those that the trial has just reported. Null if there is no such trial.
     /// </summary>
-    public IReadOnlyList<Checkpoint>? Checkpoints(int index) =>
+    public IReadOnlyList<Checkpoint>? GetCheckpoints(int index) =>
         index < record.State.Trials.Count
             ?
             [
@@ -85,7 +85,7 @@ internal sealed class SweepReader(
     {
         if (_ranked?.Revision != live.Revision)
         {
-            _ranked = (live.Revision, TrialRanking.Of(state));
+            _ranked = (live.Revision, TrialRanking.Create(state));
         }
 
         return _ranked.Value.Ranking;
@@ -94,7 +94,7 @@ internal sealed class SweepReader(
     private async Task<CoordinatorState> Refresh()
     {
         var asked = record.State.Live().ToList();
-        await live.Refresh(asked, trial => Grain(trial.Index).Status());
+        await live.Refresh(asked, trial => GetTrialGrain(trial.Index).Status());
         return WithReports();
     }
 
@@ -110,5 +110,5 @@ internal sealed class SweepReader(
         );
     }
 
-    public ITrialGrain Grain(int index) => grains.GetGrain<ITrialGrain>(new TrialId(id, index).ToString());
+    public ITrialGrain GetTrialGrain(int index) => grains.GetGrain<ITrialGrain>(new TrialId(id, index).ToString());
 }

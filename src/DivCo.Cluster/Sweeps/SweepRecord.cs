@@ -87,7 +87,7 @@ internal sealed class SweepRecord(
 
         State = state with
         {
-            Trials = TrialList.Of([
+            Trials = TrialList.From([
                 .. trials.Select(trial =>
                     trial.Phase.IsLive() ? trial with { Resolved = SweepPlan.Resolve(state.Spec!, trial) } : trial
                 ),
@@ -142,14 +142,14 @@ internal sealed class SweepRecord(
     {
         List<SweepEvent> events =
             next.IsDeleted ? []
-            : known is null ? [.. SweepEvent.Between(State, next, SweepEventKind.Asked)]
+            : known is null ? [.. SweepEvent.Diff(State, next, SweepEventKind.Asked)]
             :
             [
-                .. SweepEvent.Between(State, known, SweepEventKind.Reported),
-                .. SweepEvent.Between(known, next, SweepEventKind.Decided),
+                .. SweepEvent.Diff(State, known, SweepEventKind.Reported),
+                .. SweepEvent.Diff(known, next, SweepEventKind.Decided),
             ];
         events = [.. events.Select(one => one with { Turn = next.EarlierTurns + _batch + 1, At = next.DecidedAt })];
-        var changed = SweepPlan.Changed(State, next).ToList();
+        var changed = SweepPlan.FindChangedTrials(State, next).ToList();
         var spec = ReferenceEquals(next.Spec, State.Spec) ? null : next.Spec;
         var batch = new SweepChangeBatch(
             next with
@@ -173,12 +173,12 @@ internal sealed class SweepRecord(
 
         _batch++;
         _stale.UnionWith(changed.Select(index => index / PageSize));
-        State = next with { Trials = TrialList.Of(next.Trials) };
+        State = next with { Trials = TrialList.From(next.Trials) };
         written(_batch, changed);
         decisions.Add(events);
         if (_batch - head.State.Batch >= MaxBatches || next.Phase.HasEnded())
         {
-            await Cut();
+            await Compact();
         }
     }
 
@@ -197,7 +197,7 @@ internal sealed class SweepRecord(
     }
 
     /// <summary>Writes the pages that changed, then the head that lists them. Then removes old pages and journal batches.</summary>
-    private async Task Cut()
+    private async Task Compact()
     {
         if (decisions.Flush() is not { } length)
         {

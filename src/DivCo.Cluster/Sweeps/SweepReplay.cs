@@ -16,7 +16,7 @@ internal static class SweepReplay
     public static Outcome Check(IEnumerable<SweepEvent> events)
     {
         var (state, decisions) = (new CoordinatorState(), 0);
-        foreach (var turn in Turns(events))
+        foreach (var turn in GroupByTurn(events))
         {
             state = turn.Where(one => one.Kind != SweepEventKind.Decided)
                 .Aggregate(state, (now, one) => one.Apply(now)) with
@@ -29,8 +29,8 @@ internal static class SweepReplay
             }
 
             var recorded = turn.Where(one => one.Kind == SweepEventKind.Decided).ToList();
-            var written = Decisions(recorded);
-            var again = Decisions(SweepEvent.Between(state, SweepPlan.Next(state), SweepEventKind.Decided));
+            var written = FormatDecisions(recorded);
+            var again = FormatDecisions(SweepEvent.Diff(state, SweepPlan.Next(state), SweepEventKind.Decided));
             for (var i = 0; i < Math.Max(written.Count, again.Count); i++)
             {
                 var (before, now) = (written.ElementAtOrDefault(i) ?? "", again.ElementAtOrDefault(i) ?? "");
@@ -48,7 +48,7 @@ internal static class SweepReplay
         return new Outcome(decisions);
     }
 
-    private static IEnumerable<List<SweepEvent>> Turns(IEnumerable<SweepEvent> events)
+    private static IEnumerable<List<SweepEvent>> GroupByTurn(IEnumerable<SweepEvent> events)
     {
         List<SweepEvent> turn = [];
         foreach (var one in events)
@@ -72,7 +72,7 @@ internal static class SweepReplay
     /// Returns decisions as text, so that they can be compared. Leaves out their turn, time
     /// and reasons. Two releases may phrase the reason for the same decision differently.
     /// </summary>
-    private static List<string> Decisions(IEnumerable<SweepEvent> events) =>
+    private static List<string> FormatDecisions(IEnumerable<SweepEvent> events) =>
         [
             .. events
                 .Select(one =>

@@ -87,12 +87,12 @@ internal sealed class SweepResults(string id, ServerOptions options)
         var files = options.GetTrialFolders(new TrialId(id, index));
         var (folder, hash) = (new CheckpointFolder(files.Checkpoints), TrialHash.Of(trial));
         List<CheckpointEntry> usable = [];
-        foreach (var name in folder.Names())
+        foreach (var name in folder.ListNames())
         {
             try
             {
                 // Don't verify gigabytes of weights here: a trial verifies its checkpoint when it resumes.
-                usable.Add(CheckpointEntry.Of(folder.Find(name, hash)));
+                usable.Add(CheckpointEntry.From(folder.Find(name, hash)));
             }
             catch (CheckpointException)
             {

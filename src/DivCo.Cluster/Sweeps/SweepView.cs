@@ -18,10 +18,10 @@ internal static class SweepView
         ServerOptions options
     )
     {
-        var best = TrialRanking.Best(state);
+        var best = TrialRanking.FindBest(state);
         var status = new SweepStatus
         {
-            State = State(state.Phase),
+            State = ToApiState(state.Phase),
             Reason = options.Simulation is null ? state.Reason : $"{Simulation.Name}: {state.Reason}",
             Revision = (ulong)live.Revision,
             SubmittedAt = state.SubmittedAt.ToTimestamp(),
@@ -53,7 +53,7 @@ internal static class SweepView
         status.TimeSpent = TimeSpentView.Create(state.Trials);
         if (best is not null)
         {
-            status.BestValue = CheckpointLedger.Value(best, state.Spec!)!.Value;
+            status.BestValue = CheckpointLedger.GetMetricValue(best, state.Spec!)!.Value;
         }
 
         if (state.Spec!.Metrics.Count > 0)
@@ -82,8 +82,8 @@ internal static class SweepView
         var trials = shown.ToList();
         if (trials.Count > 0)
         {
-            var ranking = TrialRanking.Of(state);
-            status.Trials.AddRange(trials.Select(trial => Full(id, state, trial, ranking, live, options)));
+            var ranking = TrialRanking.Create(state);
+            status.Trials.AddRange(trials.Select(trial => CreateFullTrial(id, state, trial, ranking, live, options)));
         }
 
         return new Sweep
@@ -97,7 +97,7 @@ internal static class SweepView
     }
 
     /// <summary>Returns a page of trials, without their devices and checkpoints.</summary>
-    public static ListTrialsResponse Page(
+    public static ListTrialsResponse CreatePage(
         string id,
         ListTrialsRequest request,
         CoordinatorState state,
@@ -110,12 +110,12 @@ internal static class SweepView
             request,
             state.Trials,
             ranking,
-            trial => State(trial.Phase),
+            trial => ToApiState(trial.Phase),
             live.HasChanged
         );
         return new ListTrialsResponse
         {
-            Trials = { page.Select(trial => Lean(id, state, trial, ranking, live, options)) },
+            Trials = { page.Select(trial => CreateTrialSummary(id, state, trial, ranking, live, options)) },
             NextPageToken = next,
             Revision = (ulong)live.Revision,
         };
@@ -136,7 +136,7 @@ internal static class SweepView
         };
 
     /// <summary>Returns a trial with its devices and its newest checkpoint.</summary>
-    public static Trial Full(
+    public static Trial CreateFullTrial(
         string sweep,
         CoordinatorState state,
         TrialRecord trial,
@@ -145,14 +145,14 @@ internal static class SweepView
         ServerOptions options
     )
     {
-        var view = Lean(sweep, state, trial, ranking, live, options);
+        var view = CreateTrialSummary(sweep, state, trial, ranking, live, options);
         view.Devices.AddRange(trial.Devices);
         view.Checkpoint = trial.Checkpoints.Count > 0 ? Create(view.Id, trial.Checkpoints[^1]) : null;
         return view;
     }
 
     /// <summary>Returns the part of a trial that tables and charts show.</summary>
-    public static Trial Lean(
+    public static Trial CreateTrialSummary(
         string sweep,
         CoordinatorState state,
         TrialRecord trial,
@@ -165,10 +165,10 @@ internal static class SweepView
         var view = new Trial
         {
             Id = id.ToString(),
-            State = State(trial.Phase),
-            Reason = Reason(trial),
+            State = ToApiState(trial.Phase),
+            Reason = DescribeReason(trial),
             Step = trial.Step,
-            Steps = SweepPlan.Steps(state.Spec!, trial),
+            Steps = SweepPlan.GetLastStep(state.Spec!, trial),
             Metrics = { trial.Metrics },
             Epoch = trial.Epoch,
             Collapse = trial.Collapse.Found is { } found
@@ -202,7 +202,7 @@ internal static class SweepView
             view.From = origin.Trial;
         }
 
-        if (CheckpointLedger.Value(trial, state.Spec!) is { } value)
+        if (CheckpointLedger.GetMetricValue(trial, state.Spec!) is { } value)
         {
             view.Value = value;
         }
@@ -224,7 +224,7 @@ internal static class SweepView
     }
 
     /// <summary>Explains the trial's state. Also mentions a collapse, and metrics that couldn't be computed.</summary>
-    private static string Reason(TrialRecord trial)
+    private static string DescribeReason(TrialRecord trial)
     {
         List<string> reasons = [trial.Reason];
         if (trial.Collapse.Found is { } collapse && !trial.HasDiverged) // if the trial diverged, trial.Reason already says so
@@ -244,7 +244,7 @@ internal static class SweepView
         return string.Join("; ", reasons);
     }
 
-    private static Protocol.V1.State State(SweepPhase phase) =>
+    private static Protocol.V1.State ToApiState(SweepPhase phase) =>
         phase switch
         {
             SweepPhase.Running => Protocol.V1.State.Running,
@@ -254,7 +254,7 @@ internal static class SweepView
             _ => Protocol.V1.State.Failed,
         };
 
-    public static Protocol.V1.State State(TrialPhase phase) =>
+    public static Protocol.V1.State ToApiState(TrialPhase phase) =>
         phase switch
         {
             TrialPhase.Queued => Protocol.V1.State.Queued,

@@ -27,7 +27,7 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
     public TrialRecord this[int index] => _chunks[index / Size].Trials[index % Size];
 
     /// <summary>Returns these trials as a <see cref="TrialList"/>, without copying them if they already are one.</summary>
-    public static TrialList Of(IReadOnlyList<TrialRecord> trials) =>
+    public static TrialList From(IReadOnlyList<TrialRecord> trials) =>
         trials as TrialList ?? new([.. trials.Chunk(Size).Select(chunk => new Chunk(chunk))]);
 
     public int CountOf(TrialPhase phase) => _chunks.Sum(chunk => chunk.Phases[(int)phase]);

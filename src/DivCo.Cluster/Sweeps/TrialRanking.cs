@@ -29,18 +29,18 @@ internal sealed class TrialRanking
     /// Ranks the trials of a sweep. Settings that were trained again with other seeds
     /// come first, ordered by their mean value, because a single good value may be luck.
     /// </summary>
-    public static TrialRanking Of(CoordinatorState state) =>
-        new(state, Standings(state, Confirmation.RankSettings(state)));
+    public static TrialRanking Create(CoordinatorState state) =>
+        new(state, ComputeStandings(state, Confirmation.RankSettings(state)));
 
     /// <summary>Ranks each trial by its own values, not by the mean over several seeds.</summary>
     /// <param name="isIncluded">Selects the trials to compare.</param>
     public static TrialRanking ByValue(CoordinatorState state, Func<TrialRecord, bool> isIncluded) =>
-        new(state, Standings(state, places: null, isIncluded));
+        new(state, ComputeStandings(state, places: null, isIncluded));
 
     /// <summary>Returns the best trial. Null if no trial is ranked.</summary>
-    public static TrialRecord? Best(CoordinatorState state)
+    public static TrialRecord? FindBest(CoordinatorState state)
     {
-        var standings = Standings(state, Confirmation.RankSettings(state));
+        var standings = ComputeStandings(state, Confirmation.RankSettings(state));
         return standings.Count == 0 ? null : state.Trials[standings.MinBy(entry => entry.Value).Key];
     }
 
@@ -53,11 +53,11 @@ internal sealed class TrialRanking
     )
     {
         var metrics = TrialScores.MetricsOf(state.Spec!);
-        var trials = Comparable(state);
+        var trials = GetComparableTrials(state);
         double[][] scores =
         [
             .. trials.Select(trial =>
-                metrics.Select((metric, k) => TrialScores.Signed(metric, ValuesOf(state, trial)!.Values[k])).ToArray()
+                metrics.Select((metric, k) => TrialScores.ToScore(metric, ValuesOf(state, trial)!.Values[k])).ToArray()
             ),
         ];
         var members = Goals.Front(scores);
@@ -88,9 +88,9 @@ internal sealed class TrialRanking
     /// <summary>
     /// Returns the trials whose values can be compared: those that reached their last step. If there are none, returns those with the most steps.
     /// </summary>
-    public static IReadOnlyList<TrialRecord> Comparable(CoordinatorState state)
+    public static IReadOnlyList<TrialRecord> GetComparableTrials(CoordinatorState state)
     {
-        var standings = Standings(state, places: null);
+        var standings = ComputeStandings(state, places: null);
         var furthest = standings.Values.Select(standing => standing.Step).DefaultIfEmpty(0).Max();
         return
         [
@@ -102,13 +102,13 @@ internal sealed class TrialRanking
     public static StepValues? ValuesOf(CoordinatorState state, TrialRecord trial)
     {
         var isLost = trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null;
-        var last = isLost ? null : TrialScores.Newest(trial, TrialScores.MetricsOf(state.Spec!));
+        var last = isLost ? null : TrialScores.GetLatestValues(trial, TrialScores.MetricsOf(state.Spec!));
         return last?.Values.All(double.IsFinite) == true ? last : null;
     }
 
     /// <summary>Returns true if these values are final: they belong to the trial's last step, or the trial has reached its time limit.</summary>
     public static bool IsWhole(CoordinatorState state, TrialRecord trial, StepValues values) =>
-        values.Step >= SweepPlan.Steps(state.Spec!, trial)
+        values.Step >= SweepPlan.GetLastStep(state.Spec!, trial)
         || (trial.Halt == TrialHalt.Time && TimeLimits.IsOver(state, trial));
 
     /// <summary>Returns the trial's rank, 1 for the best. Null if it isn't ranked.</summary>
@@ -119,7 +119,7 @@ internal sealed class TrialRanking
         _standings.TryGetValue(trial.Index, out var standing) ? standing : Standing.Unranked(trial.Index);
 
     /// <param name="places">Ranks of the settings that were trained again with other seeds, by trial index. Null to ignore these ranks.</param>
-    private static Dictionary<int, Standing> Standings(
+    private static Dictionary<int, Standing> ComputeStandings(
         CoordinatorState state,
         IReadOnlyDictionary<int, int>? places,
         Func<TrialRecord, bool>? isIncluded = null
@@ -138,7 +138,7 @@ internal sealed class TrialRanking
         {
             var trials = group.ToList();
             var scores = trials
-                .Select(trial => trial.Values.Select((value, k) => TrialScores.Signed(metrics[k], value)).ToArray())
+                .Select(trial => trial.Values.Select((value, k) => TrialScores.ToScore(metrics[k], value)).ToArray())
                 .ToList();
             double[] combined =
                 metrics.Count == 1

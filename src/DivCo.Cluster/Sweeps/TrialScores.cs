@@ -31,7 +31,7 @@ internal static class TrialScores
                 .Select(end =>
                     end is null
                         ? [double.NaN, .. new double[metrics.Count - 1]]
-                        : end.Values.Select((value, k) => Signed(metrics[k], value)).ToArray()
+                        : end.Values.Select((value, k) => ToScore(metrics[k], value)).ToArray()
                 ),
         ];
         if (metrics.Count == 1)
@@ -55,20 +55,22 @@ internal static class TrialScores
         var metrics = MetricsOf(state.Spec!);
         var last = state
             .Trials.Select(trial =>
-                trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null ? null : Newest(trial, metrics)
+                trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null
+                    ? null
+                    : GetLatestValues(trial, metrics)
             )
             .ToList();
-        var gains = Gains(state, last, metrics.Count);
+        var gains = ComputeMedianGains(state, last, metrics.Count);
         return [.. state.Trials.Select((trial, i) => last[i] is { } values ? Expected(trial, values) : null)];
 
         StepValues Expected(TrialRecord trial, StepValues values)
         {
-            var steps = SweepPlan.Steps(state.Spec!, trial);
+            var steps = SweepPlan.GetLastStep(state.Spec!, trial);
             return values.Step >= steps || !gains.TryGetValue(values.Step, out var gain)
                 ? values
                 : new StepValues(
                     steps,
-                    [.. values.Values.Select((value, k) => Signed(metrics[k], Signed(metrics[k], value) + gain[k]))]
+                    [.. values.Values.Select((value, k) => ToScore(metrics[k], ToScore(metrics[k], value) + gain[k]))]
                 );
         }
     }
@@ -77,7 +79,8 @@ internal static class TrialScores
         spec.Metrics.Count > 0 ? spec.Metrics : [spec.Metric];
 
     /// <summary>Returns the value with its sign changed if necessary, so that lower is better.</summary>
-    public static double Signed(Metric metric, double value) => metric.Goal == SweepSpecRules.Maximize ? -value : value;
+    public static double ToScore(Metric metric, double value) =>
+        metric.Goal == SweepSpecRules.Maximize ? -value : value;
 
     /// <summary>
     /// Returns true if a user continued this trial from another trial's checkpoint. Its curve can't be compared with those of other trials.
@@ -85,15 +88,15 @@ internal static class TrialScores
     private static bool IsLonger(TrialRecord trial) => trial.Origin is not null && trial.IsOwn;
 
     /// <summary>Returns the curves by which stopping rules compare trials.</summary>
-    public static Curves Curves(CoordinatorState state)
+    public static Curves BuildCurves(CoordinatorState state)
     {
         if (state.Rules == 0)
         {
-            return OldCurves(state);
+            return BuildLegacyCurves(state);
         }
 
         // Don't compare collapsed trials: their values may be good, but their images are useless.
-        var scoreOf = ScoreAmong(state, trial => trial.Collapse.Found is null);
+        var scoreOf = CreateScorer(state, trial => trial.Collapse.Found is null);
         return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]) with
         {
             Left = state.Spec!.Limits.MaxTrials - state.Trials.Count(trial => !trial.IsOwn),
@@ -103,7 +106,11 @@ internal static class TrialScores
         {
             // Leave out trials that repeat the best settings with other seeds: they always train to the end.
             var competes = trial.Repeats is null && !IsLonger(trial);
-            return new Curve(trial.Index, SweepPlan.Steps(state.Spec!, trial), competes ? Scores(trial, scoreOf) : [])
+            return new Curve(
+                trial.Index,
+                SweepPlan.GetLastStep(state.Spec!, trial),
+                competes ? ComputeScores(trial, scoreOf) : []
+            )
             {
                 IsLost = competes && (trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null),
                 IsEnded = trial.Phase.HasEnded() || (trial.Stop && trial.Halt != TrialHalt.Pause),
@@ -117,13 +124,17 @@ internal static class TrialScores
     /// <summary>
     /// Returns the curves as releases before 0.4 computed them. Used for sweeps that still have the decision rules of those releases.
     /// </summary>
-    private static Curves OldCurves(CoordinatorState state)
+    private static Curves BuildLegacyCurves(CoordinatorState state)
     {
-        var scoreOf = ScoreAmong(state, _ => true);
+        var scoreOf = CreateScorer(state, _ => true);
         return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]);
 
         Curve CreateCurve(TrialRecord trial) =>
-            new(trial.Index, SweepPlan.Steps(state.Spec!, trial), IsLonger(trial) ? [] : Scores(trial, scoreOf))
+            new(
+                trial.Index,
+                SweepPlan.GetLastStep(state.Spec!, trial),
+                IsLonger(trial) ? [] : ComputeScores(trial, scoreOf)
+            )
             {
                 IsLost = trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null,
                 IsEnded = trial.Phase.HasEnded() || trial.Stop,
@@ -131,7 +142,7 @@ internal static class TrialScores
             };
     }
 
-    private static List<(int Step, double Score)> Scores(
+    private static List<(int Step, double Score)> ComputeScores(
         TrialRecord trial,
         Func<TrialRecord, StepValues, double> scoreOf
     ) => [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))];
@@ -139,7 +150,7 @@ internal static class TrialScores
     /// <summary>
     /// Returns a function that scores a trial at one of its checkpoints. The score is NaN for trials that <paramref name="isCompared"/> excludes.
     /// </summary>
-    private static Func<TrialRecord, StepValues, double> ScoreAmong(
+    private static Func<TrialRecord, StepValues, double> CreateScorer(
         CoordinatorState state,
         Func<TrialRecord, bool> isCompared
     )
@@ -147,15 +158,15 @@ internal static class TrialScores
         var metrics = MetricsOf(state.Spec!);
         if (metrics.Count == 1)
         {
-            return (trial, values) => isCompared(trial) ? Signed(metrics[0], values.Values[0]) : double.NaN;
+            return (trial, values) => isCompared(trial) ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        var combined = Combined(state.Trials.Where(isCompared), metrics);
+        var combined = CombineMetrics(state.Trials.Where(isCompared), metrics);
         return (trial, values) => combined.GetValueOrDefault((trial.Index, values.Step), double.NaN);
     }
 
     /// <summary>Combines the metrics of each checkpoint into one number. The number depends on the values of all trials at the same step.</summary>
-    private static Dictionary<(int, int), double> Combined(
+    private static Dictionary<(int, int), double> CombineMetrics(
         IEnumerable<TrialRecord> trials,
         IReadOnlyList<Metric> metrics
     )
@@ -171,7 +182,7 @@ internal static class TrialScores
             var scores = Goals.Combine(
                 [
                     .. entries.Select(entry =>
-                        metrics.Select((metric, k) => Signed(metric, entry.value.Values[k])).ToArray()
+                        metrics.Select((metric, k) => ToScore(metric, entry.value.Values[k])).ToArray()
                     ),
                 ],
                 [.. metrics.Select(_ => 1.0 / metrics.Count)]
@@ -189,17 +200,23 @@ internal static class TrialScores
     /// For each step at which trials were halted, returns the median change of each metric from this step to the end. Adding
     /// this change to a halted trial's values predicts its final values, so that it can be compared with complete trials.
     /// </summary>
-    private static Dictionary<int, double[]> Gains(CoordinatorState state, List<StepValues?> ends, int metrics)
+    private static Dictionary<int, double[]> ComputeMedianGains(
+        CoordinatorState state,
+        List<StepValues?> ends,
+        int metrics
+    )
     {
         var whole = state
             .Trials.Where(
                 (trial, i) =>
-                    ends[i] is { } end && end.Step >= SweepPlan.Steps(state.Spec!, trial) && trial.Values.Count > 1
+                    ends[i] is { } end
+                    && end.Step >= SweepPlan.GetLastStep(state.Spec!, trial)
+                    && trial.Values.Count > 1
             )
             .ToList();
         var halted = state
             .Trials.Zip(ends)
-            .Where(pair => pair.Second is { } end && end.Step < SweepPlan.Steps(state.Spec!, pair.First))
+            .Where(pair => pair.Second is { } end && end.Step < SweepPlan.GetLastStep(state.Spec!, pair.First))
             .Select(pair => pair.Second!.Step)
             .Distinct();
         return whole.Count == 0
@@ -213,8 +230,8 @@ internal static class TrialScores
                         {
                             var gains = whole
                                 .Select(trial =>
-                                    Signed(MetricsOf(state.Spec!)[k], trial.Values[^1].Values[k])
-                                    - Signed(
+                                    ToScore(MetricsOf(state.Spec!)[k], trial.Values[^1].Values[k])
+                                    - ToScore(
                                         MetricsOf(state.Spec!)[k],
                                         (
                                             trial.Values.FirstOrDefault(value => value.Step >= step) ?? trial.Values[^1]
@@ -233,7 +250,7 @@ internal static class TrialScores
     /// <summary>
     /// Returns a trial's latest values. Null if it has none. Records of the first release have these values only in their checkpoints.
     /// </summary>
-    public static StepValues? Newest(TrialRecord trial, IReadOnlyList<Metric> metrics)
+    public static StepValues? GetLatestValues(TrialRecord trial, IReadOnlyList<Metric> metrics)
     {
         if (trial.Values.Count > 0 || trial.Checkpoints.Count == 0)
         {

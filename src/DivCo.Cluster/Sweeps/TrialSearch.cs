@@ -16,7 +16,7 @@ internal static class TrialSearch
     /// Cache of the search space of each sweep, and of its trials as points in this space.
     /// For each new trial, a search method may need the points of all earlier trials.
     /// </summary>
-    private static readonly ConditionalWeakTable<SweepSpec, Located> _located = [];
+    private static readonly ConditionalWeakTable<SweepSpec, PointCache> _pointCaches = [];
 
     /// <summary>Returns the maximum number of trials of the sweep. Trials that users add don't count.</summary>
     public static int MaxTrials(CoordinatorState state)
@@ -25,11 +25,11 @@ internal static class TrialSearch
         if (state.Rules == 0)
         {
             return state.Spec.Method == SearchMethods.Grid
-                ? (int)Math.Min(GridSize.Of(state.Spec), limits.MaxTrials)
+                ? (int)Math.Min(GridSize.Compute(state.Spec), limits.MaxTrials)
                 : limits.MaxTrials;
         }
 
-        if (TriedCombinations.Of(state)?.UntriedCount is not { } left)
+        if (TriedCombinations.Find(state)?.UntriedCount is not { } left)
         {
             return limits.MaxTrials;
         }
@@ -55,7 +55,7 @@ internal static class TrialSearch
             spec.EarlyTerminate is null
             && (
                 spec.Order == SweepSpecRules.LogicalOrder
-                || SearchMethods.Of(spec.Method) is { Learns: false, Replaces: false }
+                || SearchMethods.Get(spec.Method) is { Learns: false, Replaces: false }
             );
         return areShort && isSettled ? 2 * spec.Limits.MaxConcurrent : spec.Limits.MaxConcurrent;
     }
@@ -73,7 +73,7 @@ internal static class TrialSearch
             spec.Confirm is { } confirm
             && (
                 index - CountOwn(state.Trials) >= MaxTrials(state) - (confirm.Top * confirm.Seeds)
-                || TriedCombinations.Of(state)?.AreUsedUp == true
+                || TriedCombinations.Find(state)?.AreExhausted == true
             )
         )
         {
@@ -81,9 +81,9 @@ internal static class TrialSearch
         }
 
         if (
-            SearchMethods.Of(spec.Method).Replaces
+            SearchMethods.Get(spec.Method).Replaces
             && index - CountOwn(state.Trials) >= spec.Limits.MaxConcurrent
-            && (!HasVacancy(state) || Population(state, LocatedIn(spec)).Count == 0)
+            && (!HasFreeSlot(state) || GetPopulation(state, GetPointCache(spec)).Count == 0)
         )
         {
             return null;
@@ -100,8 +100,8 @@ internal static class TrialSearch
             return null;
         }
 
-        var tried = TriedCombinations.Of(state);
-        if (tried?.AreUsedUp == true)
+        var tried = TriedCombinations.Find(state);
+        if (tried?.AreExhausted == true)
         {
             return null;
         }
@@ -166,12 +166,12 @@ internal static class TrialSearch
         var (given, origin) = state.Wanted[0];
         if (origin is not null)
         {
-            var heir = CreateTrial(
+            var successor = CreateTrial(
                 state.Trials.Count,
                 With(state.Trials[origin.Trial].Parameters, given),
                 $"added by a user; continues from trial {origin.Trial} at step {origin.Step}"
             );
-            return heir with { IsOwn = true, Origin = origin, JudgedAt = TrialRecord.NeverJudge };
+            return successor with { IsOwn = true, Origin = origin, JudgedAt = TrialRecord.NeverJudge };
         }
 
         var trial = Propose(state, state.Trials.Count);
@@ -191,21 +191,21 @@ internal static class TrialSearch
         // Don't count trials that users added. Otherwise, the search would skip grid points or random samples.
         var (spec, index) = (state.Spec!, state.Trials.Count);
         var place = index - CountOwn(state.Trials);
-        var (method, located) = (SearchMethods.Of(spec.Method), LocatedIn(spec));
+        var (method, pointCache) = (SearchMethods.Get(spec.Method), GetPointCache(spec));
         var draws = new Draws(spec.Seed, place, "search");
         var results =
             method.Replaces
                 ? new SearchResults(spec.Seed, place, [], [])
                 {
-                    Population = place < spec.Limits.MaxConcurrent ? [] : Population(state, located),
+                    Population = place < spec.Limits.MaxConcurrent ? [] : GetPopulation(state, pointCache),
                 }
             : method.Learns
-                ? Results(state, located, known, draws) with
+                ? CollectResults(state, pointCache, known, draws) with
                 {
                     Index = place + state.Earlier.Count(trial => trial.Values.Count > 0),
                 }
-            : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Of(state)?.FirstUntried };
-        var proposal = method.Method.Next(located.Space, results, draws);
+            : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
+        var proposal = method.Method.Next(pointCache.Space, results, draws);
         var drawn = new Struct();
         foreach (var (path, value) in proposal.Parameters)
         {
@@ -226,12 +226,13 @@ internal static class TrialSearch
             : trial;
     }
 
-    private static Located LocatedIn(SweepSpec spec) => _located.GetValue(spec, one => new Located(SweepSpace.Of(one)));
+    private static PointCache GetPointCache(SweepSpec spec) =>
+        _pointCaches.GetValue(spec, one => new PointCache(SweepSpace.Create(one)));
 
     /// <summary>Lists the trials whose checkpoints another trial can start from.</summary>
-    private static List<Member> Population(CoordinatorState state, Located located) =>
+    private static List<Member> GetPopulation(CoordinatorState state, PointCache pointCache) =>
         [
-            .. from curve in TrialScores.Curves(state).Trials
+            .. from curve in TrialScores.BuildCurves(state).Trials
             let trial = state.Trials[curve.Index]
             where
                 (
@@ -242,13 +243,13 @@ internal static class TrialSearch
                 && !curve.IsLost
                 && curve.Values.Count > 0
                 && trial.Checkpoints[^1].Step < curve.Steps
-            let point = located.PointOf(trial.Parameters)
+            let point = pointCache.PointOf(trial.Parameters)
             where point is not null
             select new Member(curve, point),
         ];
 
     /// <summary>Returns true if population-based training has lost a trial, and no other trial has replaced it yet.</summary>
-    private static bool HasVacancy(CoordinatorState state) =>
+    private static bool HasFreeSlot(CoordinatorState state) =>
         state.Trials.Count(trial => HasLeft(state, trial))
         > state.Trials.Count(trial => trial.Origin is not null && !trial.IsOwn);
 
@@ -265,7 +266,7 @@ internal static class TrialSearch
                     trial.Phase == TrialPhase.Failed || trial is { Phase: TrialPhase.Stopped, Collapse.Found: not null }
                 );
 
-    private static SearchResults Results(CoordinatorState state, Located located, int known, Draws draws)
+    private static SearchResults CollectResults(CoordinatorState state, PointCache pointCache, int known, Draws draws)
     {
         // Results of an earlier sweep come first, as if this sweep had begun with them.
         var earlier = state.Earlier.Where(trial => trial.Values.Count > 0).ToList();
@@ -280,7 +281,7 @@ internal static class TrialSearch
             running = [];
         for (var i = 0; i < earlier.Count; i++)
         {
-            if (located.PointOf(earlier[i].Parameters) is { } there)
+            if (pointCache.PointOf(earlier[i].Parameters) is { } there)
             {
                 finished.Add(new Result(i, there, scores[i]) { Name = earlier[i].Name });
             }
@@ -292,7 +293,7 @@ internal static class TrialSearch
             if (
                 trial.Repeats is not null
                 || trial.Origin is not null
-                || located.PointOf(trial.Parameters) is not { } point
+                || pointCache.PointOf(trial.Parameters) is not { } point
             )
             {
                 continue;
@@ -323,7 +324,7 @@ internal static class TrialSearch
     }
 
     /// <summary>Counts the trials that users added.</summary>
-    private static int CountOwn(IReadOnlyList<TrialRecord> trials) => TrialList.Of(trials).OwnCount;
+    private static int CountOwn(IReadOnlyList<TrialRecord> trials) => TrialList.From(trials).OwnCount;
 
     public static TrialRecord CreateTrial(int index, Struct drawn, string proposed) =>
         new()
@@ -334,7 +335,7 @@ internal static class TrialSearch
             Proposed = proposed,
         };
 
-    private sealed record Located(SearchSpace Space)
+    private sealed record PointCache(SearchSpace Space)
     {
         private readonly ConditionalWeakTable<Struct, StrongBox<Point?>> _points = [];
 

@@ -12,34 +12,34 @@ namespace DivCo.Cluster.Sweeps;
 /// </summary>
 internal sealed class TriedCombinations
 {
-    private static readonly ConditionalWeakTable<SweepSpec, Counted> _counted = [];
+    private static readonly ConditionalWeakTable<SweepSpec, Cache> _caches = [];
 
-    private readonly Counted _all;
+    private readonly Cache _all;
     private readonly IReadOnlyList<TrialRecord> _trials;
 
-    private TriedCombinations(Counted all, IReadOnlyList<TrialRecord> trials) => (_all, _trials) = (all, trials);
+    private TriedCombinations(Cache all, IReadOnlyList<TrialRecord> trials) => (_all, _trials) = (all, trials);
 
     /// <summary>Number of untried combinations. Null if the search space has more combinations than a sweep may have trials.</summary>
     public int? UntriedCount => _all.Read(_trials, tried => (int?)(_all.Different - tried.Count));
 
-    public bool AreUsedUp => UntriedCount <= 0;
+    public bool AreExhausted => UntriedCount <= 0;
 
     /// <summary>Position of the first untried combination in the search space. Null if there is none.</summary>
-    public long? FirstUntried => AreUsedUp ? null : _all.First(_trials);
+    public long? FirstUntried => AreExhausted ? null : _all.First(_trials);
 
     /// <summary>
     /// Finds the combinations that the sweep has tried. Null if the sweep may try a combination again, for example because a parameter comes
     /// from a range of real numbers. Also null for population-based training, and for sweeps that use the decision rules of an earlier release.
     /// </summary>
-    public static TriedCombinations? Of(CoordinatorState state)
+    public static TriedCombinations? Find(CoordinatorState state)
     {
         var spec = state.Spec!;
-        if (state.Rules == 0 || SearchMethods.Of(spec.Method).Replaces)
+        if (state.Rules == 0 || SearchMethods.Get(spec.Method).Replaces)
         {
             return null;
         }
 
-        var all = _counted.GetValue(spec, one => new Counted(one));
+        var all = _caches.GetValue(spec, one => new Cache(one));
         return all.Space.Combinations == long.MaxValue ? null : new TriedCombinations(all, state.Trials);
     }
 
@@ -59,7 +59,7 @@ internal sealed class TriedCombinations
     /// <summary>
     /// Cache of the tried combinations. It reads each trial only once, so a decision takes as long with 100,000 trials as with 100.
     /// </summary>
-    private sealed class Counted(SweepSpec spec)
+    private sealed class Cache(SweepSpec spec)
     {
         /// <summary>Number of random combinations to try if the space is too large to enumerate.</summary>
         private const int MostDraws = 100;
@@ -70,7 +70,7 @@ internal sealed class TriedCombinations
         private Struct? _last;
         private long _first;
 
-        public SearchSpace Space { get; } = SweepSpace.Of(spec);
+        public SearchSpace Space { get; } = SweepSpace.Create(spec);
 
         /// <summary>Number of combinations in the search space that give different trials. Null if a sweep can't have that many trials.</summary>
         public long? Different { get; } = TrialCount.CountDifferent(spec);

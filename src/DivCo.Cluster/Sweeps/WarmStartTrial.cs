@@ -40,7 +40,7 @@ public sealed record WarmStartTrial(
         {
             // Include halted trials, with the final values that they would probably
             // have reached. Most results for bad settings come from such trials.
-            var (space, ends) = (SweepSpace.Of(spec), TrialScores.FinalValues(earlier));
+            var (space, ends) = (SweepSpace.Create(spec), TrialScores.FinalValues(earlier));
             var results = (
                 from trial in ranking.Trials
                 orderby trial.Index
@@ -64,7 +64,7 @@ public sealed record WarmStartTrial(
                 .Trials.Take(MostSettings)
                 .Select(trial => new WarmStartTrial(
                     $"trial {trial.Index} of {id}",
-                    ParametersIn(SweepPlan.Resolve(earlier.Spec!, trial), SweepSpace.Of(spec), isWhole: false)!,
+                    ParametersIn(SweepPlan.Resolve(earlier.Spec!, trial), SweepSpace.Create(spec), isWhole: false)!,
                     []
                 )),
         ];

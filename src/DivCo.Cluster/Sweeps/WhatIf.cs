@@ -23,10 +23,10 @@ namespace DivCo.Cluster.Sweeps;
 internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, int? BestBegun, int CutShort)
 {
     /// <summary>Returns the result of the recorded sweep itself, for comparison.</summary>
-    public static WhatIf Recorded(IReadOnlyList<SweepEvent> events)
+    public static WhatIf FromRecording(IReadOnlyList<SweepEvent> events)
     {
         var state = Restore(events);
-        return Create(state, [.. state.Trials.Select(trial => trial.Index)], TrialRanking.Best(state)?.Index, 0);
+        return Create(state, [.. state.Trials.Select(trial => trial.Index)], TrialRanking.FindBest(state)?.Index, 0);
     }
 
     /// <param name="events">All lines of decisions.jsonl, in their order.</param>
@@ -53,13 +53,13 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
             };
         }
 
-        return new Simulation(recorded, Curves(events), spec, keepsOrder: method is null).Run();
+        return new Simulation(recorded, ReadCurves(events), spec, keepsOrder: method is null).Run();
     }
 
     /// <param name="origins">For each trial of the sweep, in starting order, the index of the recorded trial whose results it uses.</param>
     private static WhatIf Create(CoordinatorState state, List<int> origins, int? bestRecorded, int cutShort)
     {
-        var best = TrialRanking.Best(state);
+        var best = TrialRanking.FindBest(state);
         var position = bestRecorded is { } index ? origins.IndexOf(index) : -1;
         int? bestBegun = position < 0 ? null : position + 1;
         return new WhatIf(
@@ -76,7 +76,7 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
         events.Aggregate(new CoordinatorState(), (now, one) => one.Apply(now));
 
     /// <summary>Returns the values of each trial at all its checkpoints. If a trial was restarted, only values after the restart count.</summary>
-    private static List<List<StepValues>> Curves(IReadOnlyList<SweepEvent> events)
+    private static List<List<StepValues>> ReadCurves(IReadOnlyList<SweepEvent> events)
     {
         List<List<StepValues>> curves = [];
         foreach (var one in events.Where(one => one.Trial is not null))
@@ -109,7 +109,7 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
         bool keepsOrder
     )
     {
-        private readonly SearchSpace _space = SweepSpace.Of(spec);
+        private readonly SearchSpace _space = SweepSpace.Create(spec);
         private readonly List<TrialRecord> _unused = [.. recorded.Trials];
 
         /// <summary>For each simulated trial, the index of the recorded trial whose results it uses.</summary>
@@ -136,7 +136,7 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
                 state = UseRecorded(SweepPlan.Next(state));
             }
 
-            return Create(state, _origins, TrialRanking.Best(recorded)?.Index, _cutShort);
+            return Create(state, _origins, TrialRanking.FindBest(recorded)?.Index, _cutShort);
         }
 
         /// <summary>Gives each new trial the parameters of a recorded one.</summary>
@@ -151,7 +151,7 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
                 replaced.Add(drawn with { Parameters = origin.Parameters, Resolved = null });
             }
 
-            return replaced.Count == 0 ? state : state with { Trials = TrialList.Of(state.Trials).With(replaced) };
+            return replaced.Count == 0 ? state : state with { Trials = TrialList.From(state.Trials).With(replaced) };
         }
 
         /// <summary>Returns the recorded values of the trial's next checkpoint. Null if there is none, or if the trial stops now.</summary>
@@ -192,7 +192,7 @@ internal sealed record WhatIf(int Trials, long Steps, int? Best, double? Value, 
                 return TrialPhase.Failed;
             }
 
-            return step >= SweepPlan.Steps(spec, trial) ? TrialPhase.Succeeded : TrialPhase.Stopped;
+            return step >= SweepPlan.GetLastStep(spec, trial) ? TrialPhase.Succeeded : TrialPhase.Stopped;
         }
 
         private CheckpointEntry CreateCheckpoint(StepValues values)

@@ -41,7 +41,7 @@ public sealed record CheckpointEntry(
     public bool IsStale(IEnumerable<CheckpointEntry> ledger) =>
         ledger.Any(known => !Completes(known) && (known.Epoch > Epoch || (known.Epoch == Epoch && known.Step >= Step)));
 
-    internal static CheckpointEntry Of(WrittenCheckpoint written) =>
+    internal static CheckpointEntry From(WrittenCheckpoint written) =>
         new(
             written.Name,
             written.Path,

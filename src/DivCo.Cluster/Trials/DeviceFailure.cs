@@ -53,7 +53,7 @@ internal static partial class DeviceFailure
         ActivationMemory activations
     )
     {
-        if (failure is not OutOfMemoryException && !IsMemory(failure.Message))
+        if (failure is not OutOfMemoryException && !IsOutOfMemory(failure.Message))
         {
             return (QuorumExit.Failed, failure.Message, activations);
         }
@@ -79,7 +79,7 @@ internal static partial class DeviceFailure
     )]
     private static partial Regex GpuMemory();
 
-    private static bool IsMemory(string message) =>
+    private static bool IsOutOfMemory(string message) =>
         GpuMemory().IsMatch(message)
         || CpuMemory().IsMatch(message)
         || Array.Exists(_short, words => message.Contains(words, StringComparison.Ordinal));

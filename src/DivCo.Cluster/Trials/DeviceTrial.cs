@@ -54,7 +54,7 @@ internal sealed class DeviceTrial(
     {
         try
         {
-            Replica();
+            GetOrCreateReplica();
         }
         catch (Exception e)
         {
@@ -91,16 +91,16 @@ internal sealed class DeviceTrial(
         }
         catch (OperationCanceledException) when (abort.IsCancellationRequested)
         {
-            return new DeviceExit(QuorumExit.Halted, Held(assignment.Epoch), "halted by the trial");
+            return new DeviceExit(QuorumExit.Halted, GetLastCommit(assignment.Epoch), "halted by the trial");
         }
         catch (PeerLostException e)
         {
-            return new DeviceExit(QuorumExit.PeerLost, Held(assignment.Epoch), e.Message, e.Member);
+            return new DeviceExit(QuorumExit.PeerLost, GetLastCommit(assignment.Epoch), e.Message, e.Member);
         }
         catch (AuditException e)
         {
             var verdict = new QuorumVerdict(assignment.Epoch, e.Update, e.Shard, e.Member, e.Message);
-            return new DeviceExit(QuorumExit.AuditFailed, Held(assignment.Epoch), e.Message, Verdict: verdict);
+            return new DeviceExit(QuorumExit.AuditFailed, GetLastCommit(assignment.Epoch), e.Message, Verdict: verdict);
         }
         catch (TrainingConfigException e) when (e.InnerException is not (IOException or UnauthorizedAccessException))
         {
@@ -167,7 +167,7 @@ internal sealed class DeviceTrial(
         );
         if (assignment.Rank == 0)
         {
-            reports.Repeat(_replica!.RecentReports);
+            reports.Resend(_replica!.RecentReports);
         }
 
         var outcome = Run(
@@ -183,8 +183,8 @@ internal sealed class DeviceTrial(
                 Trial = TrialFile.Write(ticket.Trial),
                 Evaluation = _evaluation,
                 NotEvaluated = _notEvaluated,
-                Report = reports.Step,
-                CheckpointWritten = reports.Checkpoint,
+                Report = reports.EnqueueStep,
+                CheckpointWritten = reports.EnqueueCheckpoint,
                 Output = _output,
                 StopRequested = stopRequested,
                 EndsAfter = options.StopAfterStep,
@@ -196,12 +196,12 @@ internal sealed class DeviceTrial(
         return outcome.Stopped
             ? new DeviceExit(
                 QuorumExit.Stopped,
-                Held(assignment.Epoch),
+                GetLastCommit(assignment.Epoch),
                 $"stopped as requested, after step {outcome.Step}"
             )
             : new DeviceExit(
                 QuorumExit.Completed,
-                Held(assignment.Epoch),
+                GetLastCommit(assignment.Epoch),
                 $"finished {CountText.Format(outcome.Step, "step")}"
             );
     }
@@ -234,7 +234,7 @@ internal sealed class DeviceTrial(
 
     private DeviceExit Receive(QuorumSource source, uint epoch, CancellationToken abort)
     {
-        var replica = Replica();
+        var replica = GetOrCreateReplica();
         var member = source.Member!;
         using var state = hub.FetchState(
             ticket.TrialId,
@@ -264,7 +264,7 @@ internal sealed class DeviceTrial(
 
     private DeviceExit Load(QuorumSource source)
     {
-        var replica = Replica();
+        var replica = GetOrCreateReplica();
         if (source.Checkpoint is { } checkpoint)
         {
             replica.Load(_checkpoints, checkpoint.Name, ticket.TrialHash);
@@ -278,7 +278,7 @@ internal sealed class DeviceTrial(
         return new DeviceExit(QuorumExit.Received, _held, $"ready to train from {source}");
     }
 
-    private TrainingReplica Replica()
+    private TrainingReplica GetOrCreateReplica()
     {
         if (_replica is null)
         {
@@ -324,7 +324,7 @@ internal sealed class DeviceTrial(
     /// Returns the last update in this worker's training state, with the state's hash. Null if the worker
     /// has no state. Updates since the previous call belong to the quorum epoch <paramref name="epoch"/>.
     /// </summary>
-    private QuorumCommit? Held(uint epoch)
+    private QuorumCommit? GetLastCommit(uint epoch)
     {
         if (_replica is { } replica && _held is { } before && replica.Updates != before.Updates)
         {

@@ -37,7 +37,7 @@ internal sealed class LocalDevices : IDisposable
         slot.Gpu is { } gpu ? ComputeDevice.OpenGpu(gpu.Number, gpu.Hardware) : ComputeDevice.Cpu;
 
     /// <exception cref="ArgumentException">This process doesn't have the device, because its silo restarted with fewer devices.</exception>
-    public TrainingSession Session(string deviceId) =>
+    public TrainingSession GetSession(string deviceId) =>
         _sessions.TryGetValue(deviceId, out var session)
             ? session
             : throw new ArgumentException(

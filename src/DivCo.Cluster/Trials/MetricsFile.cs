@@ -51,7 +51,7 @@ internal sealed class MetricsFile(string path)
                 );
                 var begin = RandomAccess.GetLength(file) - TailBytes;
                 foreach (
-                    var line in Backwards(file)
+                    var line in ReadLinesBackwards(file)
                         .TakeWhile(line => line.Begin >= begin)
                         .Select(line => MetricsLine.Parse(line.Bytes))
                         .OfType<MetricsLine>()
@@ -98,7 +98,7 @@ internal sealed class MetricsFile(string path)
         {
             if (_isOwn)
             {
-                Cut(_file!, step);
+                TruncateFile(_file!, step);
                 Remember(_file!);
                 return;
             }
@@ -114,7 +114,7 @@ internal sealed class MetricsFile(string path)
 
             using (var copy = OpenHandle(next))
             {
-                Cut(copy, step);
+                TruncateFile(copy, step);
             }
 
             File.Move(next, path, overwrite: true);
@@ -133,10 +133,10 @@ internal sealed class MetricsFile(string path)
     /// them. The line of a checkpoint may come after losses of later steps, because it's written when the checkpoint is saved. If such a line
     /// has to be kept, it's first moved to the new end of the file. If the process is killed in between, the next call removes the rest.
     /// </summary>
-    private static void Cut(SafeFileHandle file, int step)
+    private static void TruncateFile(SafeFileHandle file, int step)
     {
         var (end, late) = (0L, new List<byte[]>());
-        foreach (var (begin, bytes) in step <= 0 ? [] : Backwards(file))
+        foreach (var (begin, bytes) in step <= 0 ? [] : ReadLinesBackwards(file))
         {
             if (MetricsLine.Parse(bytes) is not { } line || line.Step > step)
             {
@@ -169,7 +169,7 @@ internal sealed class MetricsFile(string path)
     private void Remember(SafeFileHandle file)
     {
         (_end, _last) = (0, "");
-        foreach (var (begin, bytes) in Backwards(file).Take(1))
+        foreach (var (begin, bytes) in ReadLinesBackwards(file).Take(1))
         {
             _end = begin + bytes.Length + 1;
             _last = MetricsLine.Parse(bytes) is { } last ? (last with { At = null }).Write() : "";
@@ -180,7 +180,7 @@ internal sealed class MetricsFile(string path)
         File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
 
     /// <summary>Returns the complete lines of a file, last line first, each with its position.</summary>
-    private static IEnumerable<(long Begin, byte[] Bytes)> Backwards(SafeFileHandle file)
+    private static IEnumerable<(long Begin, byte[] Bytes)> ReadLinesBackwards(SafeFileHandle file)
     {
         byte[] rest = []; // the end of a line that begins in an earlier block, with its line feed
         for (var at = RandomAccess.GetLength(file); at > 0; )

@@ -11,7 +11,7 @@ internal static class QuorumFormation
     public static QuorumDecision Next(QuorumState state, QuorumView view, QuorumSize wanted, QuorumTimeouts timeouts)
     {
         // 1. Update the list of candidates. No worker is training at this point, so devices can join or leave without losing work.
-        var present = view.Present();
+        var present = view.GetPresentDevices();
         state = present.SequenceEqual(state.Candidates) ? state : state with { Candidates = present };
 
         // 2. Find out which workers have halted, and which may still answer.
@@ -47,29 +47,29 @@ internal static class QuorumFormation
         // 3. Choose the training state with the most progress. If workers computed different bits for the same update, trust only the majority.
         var previous = state.Source; // the state from which the previous quorum started
         var (trusted, evidence) = QuorumAgreement.FindTrusted(halted);
-        var able = halted.Where(worker => !worker.Report.Leaving).Select(worker => worker.Device).ToList();
-        var source = ChooseSource(trusted, able, view.Durable);
+        var eligible = halted.Where(worker => !worker.Report.Leaving).Select(worker => worker.Device).ToList();
+        var source = ChooseSource(trusted, eligible, view.Durable);
 
         // 4. Find out which workers can take part. If all of them are shutting down, they form one last quorum to save their state in a checkpoint.
-        var areAllLeaving = able.Count == 0 && missing.Count == 0 && halted.Count > 0;
+        var areAllLeaving = eligible.Count == 0 && missing.Count == 0 && halted.Count > 0;
         if (areAllLeaving)
         {
             if (source.Member is null || halted.Count < wanted.Min)
             {
-                return Vacate(state, view, state.Reason);
+                return ReleaseAllDevices(state, view, state.Reason);
             }
 
-            able = halted.ConvertAll(worker => worker.Device);
+            eligible = halted.ConvertAll(worker => worker.Device);
         }
 
         var hasStalled = source.Commit.Updates == previous?.Commit.Updates;
-        if (state.LeftOut is { } suspect && hasStalled && able.Count > wanted.Min)
+        if (state.LeftOut is { } suspect && hasStalled && eligible.Count > wanted.Min)
         {
-            able.RemoveAll(device => device.Id == suspect);
-            source = ChooseSource(trusted, able, view.Durable);
+            eligible.RemoveAll(device => device.Id == suspect);
+            source = ChooseSource(trusted, eligible, view.Durable);
         }
 
-        if (able.Count < wanted.Min)
+        if (eligible.Count < wanted.Min)
         {
             var held =
                 halted.Count == 0 ? "" : $"; state kept by {ListIds(halted.ConvertAll(worker => worker.Device))}";
@@ -77,7 +77,7 @@ internal static class QuorumFormation
                 state,
                 commands,
                 release,
-                $"waiting for devices: {able.Count} can take part, at least {wanted.Min} are needed{held}{DescribeMissing(missing)}{evidence}; last event: {state.Reason}"
+                $"waiting for devices: {eligible.Count} can take part, at least {wanted.Min} are needed{held}{DescribeMissing(missing)}{evidence}; last event: {state.Reason}"
             )
             {
                 IsShort = true,
@@ -99,7 +99,7 @@ internal static class QuorumFormation
         }
 
         // 6. Form the new quorum.
-        var members = ChooseMembers(able, trusted, source, wanted.Max);
+        var members = ChooseMembers(eligible, trusted, source, wanted.Max);
         var next = state with
         {
             Phase = QuorumPhase.Syncing,
@@ -117,7 +117,7 @@ internal static class QuorumFormation
     /// <summary>
     /// Decides to give back all devices, because their servers are shutting down. The trial continues later from its last checkpoint.
     /// </summary>
-    public static QuorumDecision Vacate(QuorumState state, QuorumView view, string reason)
+    public static QuorumDecision ReleaseAllDevices(QuorumState state, QuorumView view, string reason)
     {
         var next = state with
         {
@@ -164,12 +164,12 @@ internal static class QuorumFormation
     /// </summary>
     private static QuorumSource ChooseSource(
         IReadOnlyList<HaltedWorker> trusted,
-        List<Device> able,
+        List<Device> eligible,
         QuorumSource durable
     )
     {
         HaltedWorker? furthest = null;
-        foreach (var worker in trusted.OrderBy(worker => able.Contains(worker.Device) ? 0 : 1))
+        foreach (var worker in trusted.OrderBy(worker => eligible.Contains(worker.Device) ? 0 : 1))
         {
             if (furthest is not { } best || worker.Report.Commit!.IsAheadOf(best.Report.Commit!))
             {
@@ -186,7 +186,7 @@ internal static class QuorumFormation
     /// Returns the members, ordered by rank. If there are too many devices, prefers those that already have the state from which the quorum starts.
     /// </summary>
     private static List<Device> ChooseMembers(
-        List<Device> able,
+        List<Device> eligible,
         IReadOnlyList<HaltedWorker> trusted,
         QuorumSource source,
         int max
@@ -198,7 +198,8 @@ internal static class QuorumFormation
             .ToHashSet();
         return
         [
-            .. able.OrderByDescending(device => holders.Contains(device.Id))
+            .. eligible
+                .OrderByDescending(device => holders.Contains(device.Id))
                 .ThenBy(device => device.Id, StringComparer.Ordinal)
                 .Take(max)
                 .OrderBy(device => device.Id, StringComparer.Ordinal),
@@ -250,7 +251,7 @@ internal static class QuorumAgreement
                 $"; the states after update {level.Key.Updates} differ (quorum {level.Key.Epoch}): "
                 + string.Join(
                     ", ",
-                    states.SelectMany(state => state.Select(worker => $"{worker.Device.Id} has {Short(state.Key)}"))
+                    states.SelectMany(state => state.Select(worker => $"{worker.Device.Id} has {ShortHash(state.Key)}"))
                 )
                 + $"; discarded: {string.Join(", ", odd.SelectMany(state => state.Select(worker => worker.Device.Id)))}"
                 + (majority ? "" : ", because there is no majority");
@@ -259,5 +260,5 @@ internal static class QuorumAgreement
         return (trusted, evidence);
     }
 
-    private static string Short(string sha256) => sha256.Length > 12 ? sha256[..12] : sha256;
+    private static string ShortHash(string sha256) => sha256.Length > 12 ? sha256[..12] : sha256;
 }

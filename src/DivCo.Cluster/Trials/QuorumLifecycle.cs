@@ -13,7 +13,7 @@ internal static class QuorumLifecycle
     /// <summary>Returns the next decision. If there is nothing to save, its state is the same object as <paramref name="state"/>.</summary>
     public static QuorumDecision Next(QuorumState state, QuorumView view, QuorumSize wanted, QuorumTimeouts timeouts)
     {
-        if (Newest(view) is { } newer && newer.Report.Promised > state.Epoch)
+        if (FindNewestReport(view) is { } newer && newer.Report.Promised > state.Epoch)
         {
             // A worker knows a later quorum epoch than this trial's record. Either another silo leads this
             // trial too, and this grain's next write will fail. Or the record was restored from an older copy.
@@ -82,9 +82,9 @@ internal static class QuorumLifecycle
     /// <summary>Lets the members train as soon as all of them report the same state.</summary>
     private static QuorumDecision Sync(QuorumState state, QuorumView view, QuorumTimeouts timeouts)
     {
-        if (QuorumProblem.Find(state, view, timeouts) is { } trouble)
+        if (QuorumProblem.Find(state, view, timeouts) is { } problem)
         {
-            return Begin(trouble.Cause, state, view, trouble.Reason, trouble.LeftOut);
+            return Begin(problem.Cause, state, view, problem.Reason, problem.LeftOut);
         }
 
         var reports = state
@@ -133,15 +133,15 @@ internal static class QuorumLifecycle
             Since = view.Now,
             Reason = $"trains on {QuorumFormation.ListIds(state.Members)} from {state.Source}",
         };
-        return new QuorumDecision(next, GoCommands(next, view), FindLost(view), next.Reason);
+        return new QuorumDecision(next, CreateGoCommands(next, view), FindLost(view), next.Reason);
     }
 
     private static QuorumDecision Run(QuorumState state, QuorumView view, QuorumSize wanted, QuorumTimeouts timeouts)
     {
         // 1. Form a new quorum if a member was lost or failed.
-        if (QuorumProblem.Find(state, view, timeouts) is { } trouble)
+        if (QuorumProblem.Find(state, view, timeouts) is { } problem)
         {
-            return Begin(trouble.Cause, state, view, trouble.Reason, trouble.LeftOut);
+            return Begin(problem.Cause, state, view, problem.Reason, problem.LeftOut);
         }
 
         var reports = state.Members.Select(member => view.FindReport(member, state.Epoch)).ToList();
@@ -158,7 +158,7 @@ internal static class QuorumLifecycle
         // 2. Finish if all members are done. If they stopped because their servers are shutting down, give the devices back instead.
         if (!view.Stop && reports.All(report => report is { Phase: QuorumMemberPhase.Stopped, Leaving: true }))
         {
-            return QuorumFormation.Vacate(state, view, reports[0]!.Reason);
+            return QuorumFormation.ReleaseAllDevices(state, view, reports[0]!.Reason);
         }
 
         foreach (var end in (QuorumMemberPhase[])[QuorumMemberPhase.Completed, QuorumMemberPhase.Stopped])
@@ -176,28 +176,30 @@ internal static class QuorumLifecycle
         }
 
         // 3. Let members leave if enough workers remain, and let new workers join.
-        var others = view.Present().Where(device => state.Members.All(member => member.Id != device.Id)).ToList();
-        var joiners = others
+        var others = view.GetPresentDevices()
+            .Where(device => state.Members.All(member => member.Id != device.Id))
+            .ToList();
+        var joining = others
             .Where(device =>
                 view.FindReport(device) is { Report.Leaving: false } seen && view.Now - seen.At <= timeouts.Silence
             )
             .ToList();
-        var leavers = state.Members.Where((_, rank) => reports[rank]?.Leaving == true).ToList();
-        if (leavers.Count > 0 && state.Members.Count - leavers.Count + joiners.Count >= wanted.Min)
+        var leaving = state.Members.Where((_, rank) => reports[rank]?.Leaving == true).ToList();
+        if (leaving.Count > 0 && state.Members.Count - leaving.Count + joining.Count >= wanted.Min)
         {
-            return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leavers)} leaves");
+            return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leaving)} leaves");
         }
 
-        if (joiners.Count > 0 && state.Members.Count < wanted.Max && view.Now - state.Since >= timeouts.Settle)
+        if (joining.Count > 0 && state.Members.Count < wanted.Max && view.Now - state.Since >= timeouts.Settle)
         {
-            return Begin(QuorumCause.Join, state, view, $"{QuorumFormation.ListIds(joiners)} joins");
+            return Begin(QuorumCause.Join, state, view, $"{QuorumFormation.ListIds(joining)} joins");
         }
 
         // 4. Keep training. Give back devices that aren't needed in this quorum or are shutting down.
         var commands = state is { Members.Count: 1, Source.Member: null }
-            ? StartCommands(state, view)
-            : GoCommands(state, view);
-        if (view.Stop || (leavers.Count == state.Members.Count && joiners.Count == 0))
+            ? CreateStartCommands(state, view)
+            : CreateGoCommands(state, view);
+        if (view.Stop || (leaving.Count == state.Members.Count && joining.Count == 0))
         {
             commands.Add(new RequestStop(state.Members[0], state.Epoch));
         }
@@ -207,9 +209,9 @@ internal static class QuorumLifecycle
         );
         var obstacle = reports.Select(report => report?.Obstacle).FirstOrDefault(one => one is not null);
         var reason =
-            leavers.Count == 0
+            leaving.Count == 0
                 ? state.Reason
-                : $"{state.Reason}; {QuorumFormation.ListIds(leavers)} can't leave yet, because fewer than {wanted.Min} workers would remain";
+                : $"{state.Reason}; {QuorumFormation.ListIds(leaving)} can't leave yet, because fewer than {wanted.Min} workers would remain";
         return new QuorumDecision(state, commands, [.. FindLost(view), .. idle], reason) { Obstacle = obstacle };
     }
 
@@ -225,7 +227,7 @@ internal static class QuorumLifecycle
         {
             Epoch = state.Epoch + 1,
             Phase = QuorumPhase.Halting,
-            Candidates = view.Present(),
+            Candidates = view.GetPresentDevices(),
             LeftOut = leftOut,
             Failures = state.Failures + (cause is QuorumCause.Failed or QuorumCause.Diverged ? 1 : 0),
             Since = view.Now,
@@ -242,7 +244,7 @@ internal static class QuorumLifecycle
         };
     }
 
-    private static List<QuorumCommand> GoCommands(QuorumState state, QuorumView view) =>
+    private static List<QuorumCommand> CreateGoCommands(QuorumState state, QuorumView view) =>
         [
             .. state
                 .Members.Where(member =>
@@ -252,21 +254,21 @@ internal static class QuorumLifecycle
         ];
 
     /// <summary>Returns the commands that a trial's only worker hasn't received yet.</summary>
-    private static List<QuorumCommand> StartCommands(QuorumState state, QuorumView view) =>
+    private static List<QuorumCommand> CreateStartCommands(QuorumState state, QuorumView view) =>
         view.FindReport(state.Members[0]) is null
             ? []
             : view.FindReport(state.Members[0], state.Epoch)?.Phase switch
             {
                 null => [new Halt(state.Members[0], state.Epoch), Start(state)],
                 QuorumMemberPhase.Halted => [Start(state)],
-                _ => GoCommands(state, view),
+                _ => CreateGoCommands(state, view),
             };
 
     private static Prepare Start(QuorumState state) =>
         new(state.Members[0], state.Epoch, state.Members, 0, state.Source!) { Goes = true };
 
-    private static ReceivedReport? Newest(QuorumView view) =>
-        view.Leased.Select(view.FindReport).OfType<ReceivedReport>().MaxBy(sighting => sighting.Report.Promised);
+    private static ReceivedReport? FindNewestReport(QuorumView view) =>
+        view.Leased.Select(view.FindReport).OfType<ReceivedReport>().MaxBy(received => received.Report.Promised);
 }
 
 /// <summary>A decision about a trial's quorum.</summary>

@@ -91,7 +91,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
     /// <param name="held">The last update in the worker's state now. Ignored if the thread failed.</param>
     /// <exception cref="InvalidOperationException">No thread was running.</exception>
     public QuorumParticipant AfterExit(
-        QuorumExit how,
+        QuorumExit exit,
         QuorumCommit? held,
         string reason,
         string? lostPeer = null,
@@ -101,11 +101,11 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         if (!HasThread)
         {
             throw new InvalidOperationException(
-                $"The thread of {DeviceId} stopped ({how}), but none was running in phase {Phase}."
+                $"The thread of {DeviceId} stopped ({exit}), but none was running in phase {Phase}."
             );
         }
 
-        var phase = (Phase, how) switch
+        var phase = (Phase, exit) switch
         {
             (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
             (_, QuorumExit.Failed) => QuorumMemberPhase.Failed,
@@ -121,7 +121,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         return this with
         {
             Phase = phase,
-            Commit = how is QuorumExit.Failed or QuorumExit.Refused ? null : held,
+            Commit = exit is QuorumExit.Failed or QuorumExit.Refused ? null : held,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
             Verdict = verdict,
             Reason = reason,

@@ -78,13 +78,13 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
 
     private static bool IsSilent(Device member, QuorumState state, QuorumView view, QuorumTimeouts timeouts)
     {
-        var heard =
-            view.FindReport(member) is { } sighting
-            && sighting.Report.Promised == state.Epoch
-            && sighting.At > state.Since
-                ? sighting.At
+        var lastSeen =
+            view.FindReport(member) is { } received
+            && received.Report.Promised == state.Epoch
+            && received.At > state.Since
+                ? received.At
                 : state.Since;
-        return view.Now - heard > timeouts.Silence;
+        return view.Now - lastSeen > timeouts.Silence;
     }
 
     /// <summary>
@@ -100,9 +100,9 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
             if (
                 view.FindReport(member, state.Epoch) is { LostPeer: { } peer }
                 && view.Has(member)
-                && state.Members.FirstOrDefault(other => other.Id == peer) is { } accused
-                && view.Has(accused)
-                && !IsSilent(accused, state, view, timeouts)
+                && state.Members.FirstOrDefault(other => other.Id == peer) is { } suspect
+                && view.Has(suspect)
+                && !IsSilent(suspect, state, view, timeouts)
             )
             {
                 broken[member.Id] = broken.GetValueOrDefault(member.Id) + 1;

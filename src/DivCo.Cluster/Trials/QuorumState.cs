@@ -108,7 +108,7 @@ internal sealed record QuorumView(
     DateTimeOffset Now
 )
 {
-    public List<Device> Present() =>
+    public List<Device> GetPresentDevices() =>
         [.. Leased.Where(device => !Lost.Contains(device.Id)).OrderBy(device => device.Id, StringComparer.Ordinal)];
 
     /// <summary>Returns true if the device is still available. If it was lost or its silo restarted, the worker's training state is gone.</summary>
@@ -127,15 +127,15 @@ internal sealed record QuorumView(
 
     /// <summary>Returns the latest report from the device's current process. Null if there is none.</summary>
     public ReceivedReport? FindReport(Device member) =>
-        Reports.TryGetValue(member.Id, out var sighting) && sighting.Report.Incarnation == member.Incarnation
-            ? sighting
+        Reports.TryGetValue(member.Id, out var received) && received.Report.Incarnation == member.Incarnation
+            ? received
             : null;
 
-    /// <summary>Returns the newest audit result of a quorum epoch after <paramref name="judged"/>. Null if there is none.</summary>
-    public QuorumVerdict? FindVerdict(uint judged) =>
+    /// <summary>Returns the newest audit result of a quorum epoch after <paramref name="handledEpoch"/>. Null if there is none.</summary>
+    public QuorumVerdict? FindVerdict(uint handledEpoch) =>
         Leased
             .Select(device => FindReport(device)?.Report.Verdict)
-            .Where(verdict => verdict?.Epoch > judged)
+            .Where(verdict => verdict?.Epoch > handledEpoch)
             .MaxBy(verdict => verdict!.Epoch);
 
     /// <summary>Returns the device's latest report if it belongs to this quorum epoch. Null otherwise.</summary>

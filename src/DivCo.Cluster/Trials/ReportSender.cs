@@ -34,7 +34,7 @@ internal sealed class ReportSender : IDisposable
     private readonly Task _pump;
 
     /// <summary>True if the last attempt failed because Redis is unreachable.</summary>
-    private volatile bool _isRedisAway;
+    private volatile bool _isRedisDown;
 
     public ReportSender(
         ITrialReports trial,
@@ -65,15 +65,15 @@ internal sealed class ReportSender : IDisposable
     }
 
     /// <summary>Sends recent losses again, because the worker that had rank 0 before may have crashed before it sent all of them.</summary>
-    public void Repeat(IEnumerable<StepReport> recent)
+    public void Resend(IEnumerable<StepReport> recent)
     {
         foreach (var report in recent)
         {
-            Step(report);
+            EnqueueStep(report);
         }
     }
 
-    public void Step(StepReport report)
+    public void EnqueueStep(StepReport report)
     {
         if (_losses.Reader.Count >= Backlog)
         {
@@ -85,7 +85,8 @@ internal sealed class ReportSender : IDisposable
         _losses.Writer.TryWrite(report);
     }
 
-    public void Checkpoint(WrittenCheckpoint written) => _checkpoints.Writer.TryWrite(CheckpointEntry.Of(written));
+    public void EnqueueCheckpoint(WrittenCheckpoint written) =>
+        _checkpoints.Writer.TryWrite(CheckpointEntry.From(written));
 
     /// <summary>Waits until the grain has accepted or rejected all reports.</summary>
     /// <exception cref="TimeoutException">The grain did not respond for two minutes, although Redis is reachable.</exception>
@@ -96,7 +97,7 @@ internal sealed class ReportSender : IDisposable
         {
             while (!_pump.Wait(_deadline, abort))
             {
-                if (!_isRedisAway)
+                if (!_isRedisDown)
                 {
                     throw new TimeoutException(
                         $"{_trialId} did not accept the last reports of quorum {_epoch} within {_deadline}."
@@ -153,7 +154,7 @@ internal sealed class ReportSender : IDisposable
             try
             {
                 var obstacle = await report();
-                _isRedisAway = false;
+                _isRedisDown = false;
                 if (obstacle is null)
                 {
                     break;
@@ -164,7 +165,7 @@ internal sealed class ReportSender : IDisposable
             }
             catch (Exception e)
             {
-                _isRedisAway = Obstacle.FromException(e) is { IsRedis: true };
+                _isRedisDown = Obstacle.FromException(e) is { IsRedis: true };
                 _log.LogWarning(
                     "{Trial}: cannot send the reports of quorum {Epoch} to the trial, retrying: {Message}",
                     _trialId,

@@ -15,11 +15,11 @@ namespace DivCo.Cluster.Trials;
 internal sealed record FoundCheckpoints(uint HighestEpoch, IReadOnlyList<CheckpointEntry> Whole)
 {
     public static FoundCheckpoints Find(CheckpointFolder folder, string trialHash) =>
-        new(FindHighestEpoch(folder), [.. folder.FindIntact(trialHash).Select(CheckpointEntry.Of)]);
+        new(FindHighestEpoch(folder), [.. folder.FindIntact(trialHash).Select(CheckpointEntry.From)]);
 
     public static uint FindHighestEpoch(CheckpointFolder folder) =>
         folder
-            .Names()
+            .ListNames()
             .Select(name => CheckpointName.TryParse(name, out _, out var epoch) ? epoch : 0)
             .DefaultIfEmpty(0u)
             .Max();
@@ -50,7 +50,7 @@ internal sealed class ResumePoint(CheckpointFolder folder)
     private readonly Dictionary<string, bool?> _exact = [];
 
     /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if there are none.</summary>
-    public string Note { get; private set; } = "";
+    public string Warning { get; private set; } = "";
 
     /// <param name="hardwareClass">
     /// Hardware class on which the checkpoint must have been trained. Devices
@@ -77,8 +77,8 @@ internal sealed class ResumePoint(CheckpointFolder folder)
                 return entry;
             }
 
-            var note = $"; {entry.Name} is not used: {fault}";
-            Note = Note.Contains(note, StringComparison.Ordinal) ? Note : Note + note;
+            var warning = $"; {entry.Name} is not used: {fault}";
+            Warning = Warning.Contains(warning, StringComparison.Ordinal) ? Warning : Warning + warning;
         }
 
         return null;

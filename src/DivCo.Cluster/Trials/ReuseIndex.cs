@@ -62,7 +62,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>
     /// Copies the results of an earlier trial to the folder of the trial that reuses them. Returns null if the results are gone or can't be written.
     /// </summary>
-    public async Task<ReusedResults?> Take(TrialId id, TrialOrder order, uint epoch, Reusable found)
+    public async Task<ReusedResults?> CopyResults(TrialId id, TrialOrder order, uint epoch, Reusable found)
     {
         var (from, to) = (options.GetTrialFolders(found.From), options.GetTrialFolders(id));
         var (theirs, own) = (new CheckpointFolder(from.Checkpoints, time), new CheckpointFolder(to.Checkpoints, time));
@@ -80,10 +80,10 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             var lines = await ReadReports(from.Metrics, epoch).ConfigureAwait(false);
             foreach (var checkpoint in found.Start is { } start ? found.Checkpoints.Append(start) : found.Checkpoints)
             {
-                var withFigures =
+                var withMetrics =
                     ResultReuse.IsEvaluated(order.Trial, checkpoint.Manifest.Step)
                     && ResultReuse.HasEvaluation(checkpoint);
-                taken.Add(CheckpointEntry.Of(own.LinkFrom(theirs, checkpoint, facts, withFigures)));
+                taken.Add(CheckpointEntry.From(own.LinkFrom(theirs, checkpoint, facts, withMetrics)));
             }
 
             List<MetricsLine> reports = [.. ResultReuse.SelectReports(order.Trial, lines, found.Step)];
@@ -119,7 +119,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    /// <summary>Deletes the checkpoints that <see cref="Take"/> put into a trial's folder.</summary>
+    /// <summary>Deletes the checkpoints that <see cref="CopyResults"/> put into a trial's folder.</summary>
     public void Delete(TrialId id, ReusedResults results)
     {
         var own = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
@@ -182,7 +182,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 return null;
             }
 
-            foreach (var name in folder.Names())
+            foreach (var name in folder.ListNames())
             {
                 if (FindCheckpoint(folder, name, hash) is { } checkpoint)
                 {

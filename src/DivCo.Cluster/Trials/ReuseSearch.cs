@@ -9,9 +9,15 @@ namespace DivCo.Cluster.Trials;
 /// The search for an earlier trial whose results a new trial can reuse. It can begin before the new trial has
 /// devices. Reading the data set may take minutes, so the new trial asks repeatedly until the search has ended.
 /// </summary>
-internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory grains, TimeProvider time, ILogger log)
+internal sealed class ReuseSearch(
+    TrialId id,
+    ReuseIndex reuseIndex,
+    IGrainFactory grains,
+    TimeProvider time,
+    ILogger log
+)
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(1);
 
     /// <summary>
     /// Hardware classes for which the search found no results, so that the trial
@@ -85,7 +91,7 @@ internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory 
         var (hasEnded, results) = await WaitForSearch();
         if (results is not null)
         {
-            await Task.Run(() => trained.Delete(id, results));
+            await Task.Run(() => reuseIndex.Delete(id, results));
         }
 
         return hasEnded;
@@ -99,7 +105,7 @@ internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory 
         }
 
         await ((Task)search) // SuppressThrowing needs a task without a result
-            .WaitAsync(_patience, time)
+            .WaitAsync(_timeout, time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         if (!search.IsCompleted)
         {
@@ -123,13 +129,13 @@ internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory 
     {
         var order = state.Order!;
         var except = device is null ? _seen : [];
-        var earlier = await Task.Run(() => trained.Find(id, order.Trial, except));
+        var earlier = await Task.Run(() => reuseIndex.Find(id, order.Trial, except));
         if (earlier.Count == 0)
         {
             return null;
         }
 
-        var candidates = device is null ? await OnePerClass() : [device];
+        var candidates = device is null ? await GetOneDevicePerClass() : [device];
         if (candidates.Count == 0)
         {
             return null; // the cluster has no devices now, so the trial can't start and will search again
@@ -158,7 +164,9 @@ internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory 
                 .ThenByDescending(reusable => reusable.Step)
         )
         {
-            if (await Task.Run(() => trained.Take(id, order, state.Quorum.Epoch + 1, reusable)) is { } results)
+            if (
+                await Task.Run(() => reuseIndex.CopyResults(id, order, state.Quorum.Epoch + 1, reusable)) is { } results
+            )
             {
                 return results;
             }
@@ -167,7 +175,7 @@ internal sealed class ReuseSearch(TrialId id, ReuseIndex trained, IGrainFactory 
         return null;
     }
 
-    private async Task<IReadOnlyList<Device>> OnePerClass() =>
+    private async Task<IReadOnlyList<Device>> GetOneDevicePerClass() =>
         [
             .. (await grains.GetGrain<IDevicePoolGrain>(0).List())
                 .Where(use => use.Quarantine is null)

@@ -64,15 +64,17 @@ internal sealed class SimulatedTrial(
     {
         try
         {
-            return action == QuorumAction.Train ? Train(assignment, stopRequested, abort) : Take(assignment.Source);
+            return action == QuorumAction.Train
+                ? Train(assignment, stopRequested, abort)
+                : LoadState(assignment.Source);
         }
         catch (OperationCanceledException) when (abort.IsCancellationRequested)
         {
-            return new DeviceExit(QuorumExit.Halted, Held(assignment.Epoch), "halted by the trial");
+            return new DeviceExit(QuorumExit.Halted, GetLastCommit(assignment.Epoch), "halted by the trial");
         }
         catch (PeerLostException e)
         {
-            return new DeviceExit(QuorumExit.PeerLost, Held(assignment.Epoch), e.Message, e.Member);
+            return new DeviceExit(QuorumExit.PeerLost, GetLastCommit(assignment.Epoch), e.Message, e.Member);
         }
         catch (Exception e)
         {
@@ -84,7 +86,7 @@ internal sealed class SimulatedTrial(
 
     public void Dispose() => (_step, _held, _isCheckpoint) = (0, null, false);
 
-    private DeviceExit Take(QuorumSource source)
+    private DeviceExit LoadState(QuorumSource source)
     {
         if (source.Checkpoint is { } checkpoint)
         {
@@ -124,7 +126,7 @@ internal sealed class SimulatedTrial(
                 );
         if (isFirst && _step > 0)
         {
-            reports.Repeat(
+            reports.Resend(
                 Enumerable
                     .Range(1, _step / trial.ReportEvery)
                     .TakeLast(Repeated)
@@ -143,16 +145,16 @@ internal sealed class SimulatedTrial(
             _output.WaitUntilOpen(abort);
             var next = Math.Min(
                 trial.Steps,
-                Math.Min(After(_step, trial.ReportEvery), After(_step, trial.Checkpoint.Every))
+                Math.Min(NextMultiple(_step, trial.ReportEvery), NextMultiple(_step, trial.Checkpoint.Every))
             );
             next = options.StopAfterStep is { } last && last > _step ? Math.Min(next, last) : next;
             Wait(began, simulation.Step * (next - first + _curve.CountStallSteps(first, next)), stopRequested, abort);
-            stopped = Agree(others, stopRequested() || next >= options.StopAfterStep) && next < trial.Steps;
+            stopped = VoteToStop(others, stopRequested() || next >= options.StopAfterStep) && next < trial.Steps;
             _curve.CrashIfDue(next);
             (_step, _isCheckpoint) = (next, false);
             if (isFirst && (stopped || next == trial.Steps || next % trial.ReportEvery == 0))
             {
-                reports.Step(new StepReport(next, _curve.Losses(next)));
+                reports.EnqueueStep(new StepReport(next, _curve.Losses(next)));
             }
 
             if (isFirst && (stopped || next == trial.Steps || next % trial.Checkpoint.Every == 0))
@@ -163,10 +165,14 @@ internal sealed class SimulatedTrial(
 
         reports.Flush(abort);
         return stopped
-            ? new DeviceExit(QuorumExit.Stopped, Held(assignment.Epoch), $"stopped as requested, after step {_step}")
+            ? new DeviceExit(
+                QuorumExit.Stopped,
+                GetLastCommit(assignment.Epoch),
+                $"stopped as requested, after step {_step}"
+            )
             : new DeviceExit(
                 QuorumExit.Completed,
-                Held(assignment.Epoch),
+                GetLastCommit(assignment.Epoch),
                 $"finished {CountText.Format(_step, "step")}"
             );
     }
@@ -181,7 +187,7 @@ internal sealed class SimulatedTrial(
     }
 
     /// <summary>Returns true if any rank wants to stop. All ranks get the same answer.</summary>
-    private bool Agree(Communicator? others, bool stop)
+    private bool VoteToStop(Communicator? others, bool stop)
     {
         byte[] vote = [stop ? (byte)1 : (byte)0];
         return others is null
@@ -204,14 +210,14 @@ internal sealed class SimulatedTrial(
             _curve.CheckpointMetrics(_step),
             TrialFile.Write(ticket.Trial)
         );
-        reports.Checkpoint(_output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort));
+        reports.EnqueueCheckpoint(_output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort));
     }
 
     /// <summary>
     /// Returns the last update in this worker's training state, with the state's hash. Null if the worker
     /// has no state. Updates since the previous call belong to the quorum epoch <paramref name="epoch"/>.
     /// </summary>
-    private QuorumCommit? Held(uint epoch) =>
+    private QuorumCommit? GetLastCommit(uint epoch) =>
         _held =
             _held is { } before && before.Updates != (long)_step * _updatesPerStep
                 ? new QuorumCommit(epoch, (long)_step * _updatesPerStep, Sha256())
@@ -220,5 +226,5 @@ internal sealed class SimulatedTrial(
     private string Sha256() =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes($"{ticket.TrialHash} at step {_step}")));
 
-    private static int After(int step, int every) => ((step / every) + 1) * every;
+    private static int NextMultiple(int step, int every) => ((step / every) + 1) * every;
 }

@@ -33,7 +33,7 @@ internal sealed class TrainingSession : IDisposable
     private IDeviceTrial? _trial;
 
     /// <summary>Completes when the device is free.</summary>
-    private TaskCompletionSource _free = Completed();
+    private TaskCompletionSource _free = CreateCompletedSource();
 
     /// <summary>
     /// True if the trial has lost the device, but the device's thread is still busy. The device is freed as soon as the thread has stopped.
@@ -55,7 +55,7 @@ internal sealed class TrainingSession : IDisposable
     {
         (_device, _open, _log) = (device, open, log);
         _participant = new QuorumParticipant(device.Id, device.Incarnation);
-        _thread = new Thread(Work) { Name = device.Id, IsBackground = true };
+        _thread = new Thread(RunDeviceThread) { Name = device.Id, IsBackground = true };
         _thread.Start();
     }
 
@@ -70,7 +70,7 @@ internal sealed class TrainingSession : IDisposable
                 return Decline(ticket, command);
             }
 
-            if (!Admit(ticket))
+            if (!TryAssign(ticket))
             {
                 return null;
             }
@@ -142,7 +142,7 @@ internal sealed class TrainingSession : IDisposable
         }
     }
 
-    private static TaskCompletionSource Completed()
+    private static TaskCompletionSource CreateCompletedSource()
     {
         var source = new TaskCompletionSource();
         source.SetResult();
@@ -153,7 +153,7 @@ internal sealed class TrainingSession : IDisposable
     /// Returns true if the device works for this trial. If the device still works for another
     /// trial, the trial with the newer lease gets it as soon as the thread has stopped.
     /// </summary>
-    private bool Admit(WorkerTicket ticket)
+    private bool TryAssign(WorkerTicket ticket)
     {
         if (_trial is { } present)
         {
@@ -179,11 +179,11 @@ internal sealed class TrainingSession : IDisposable
         _trial = _open(ticket);
         _actions.Add(_trial.Preload);
         _free = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _participant = NewParticipant(ticket);
+        _participant = CreateParticipant(ticket);
         return true;
     }
 
-    private QuorumParticipant NewParticipant(WorkerTicket ticket) =>
+    private QuorumParticipant CreateParticipant(WorkerTicket ticket) =>
         new(_device.Id, _device.Incarnation)
         {
             Promised = _promises.GetValueOrDefault(ticket.TrialId),
@@ -195,7 +195,7 @@ internal sealed class TrainingSession : IDisposable
     /// </summary>
     private QuorumReport Decline(WorkerTicket ticket, QuorumCommand? command)
     {
-        var declines = NewParticipant(ticket);
+        var declines = CreateParticipant(ticket);
         declines = command is Halt ? declines.Handle(command).State : declines;
         _promises[ticket.TrialId] = declines.Promised;
         return declines.Report;
@@ -233,7 +233,7 @@ internal sealed class TrainingSession : IDisposable
                 _abort = new CancellationTokenSource();
                 _stopRequested = false;
                 var (trial, assignment, abort) = (_trial!, _participant.Assignment!, _abort.Token);
-                _actions.Add(() => Perform(action, trial, assignment, abort));
+                _actions.Add(() => RunAction(action, trial, assignment, abort));
                 break;
         }
     }
@@ -253,7 +253,7 @@ internal sealed class TrainingSession : IDisposable
     }
 
     /// <summary>Runs one action on the device's thread. Errors become part of the worker's report, so they never end the thread.</summary>
-    private void Perform(QuorumAction action, IDeviceTrial trial, Prepare assignment, CancellationToken abort)
+    private void RunAction(QuorumAction action, IDeviceTrial trial, Prepare assignment, CancellationToken abort)
     {
         using var span = Traces
             .Begin($"worker {ClusterTelemetry.ToSnakeCase(action)}", trial.Ticket.Trace)
@@ -293,7 +293,7 @@ internal sealed class TrainingSession : IDisposable
         trial.Notify();
     }
 
-    private void Work()
+    private void RunDeviceThread()
     {
         while (!_actions.IsCompleted)
         {

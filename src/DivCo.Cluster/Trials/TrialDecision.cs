@@ -80,33 +80,41 @@ internal sealed record TrialStatus(string Reason, string Waiting)
     /// Redis only delays the trial's decisions: the training continues, so null is returned.
     /// </summary>
     /// <inheritdoc cref="Create"/>
-    public static Obstacle? FindObstacle(TrialDecision? last, Obstacle? unwritten) =>
-        unwritten is { IsRedis: false } ? unwritten : last?.Obstacle;
+    public static Obstacle? FindObstacle(TrialDecision? last, Obstacle? writeObstacle) =>
+        writeObstacle is { IsRedis: false } ? writeObstacle : last?.Obstacle;
 
     /// <param name="last">The last decision. Null if there is none yet.</param>
-    /// <param name="unwritten">The problem that kept the trial's grain from writing. Null if there was none.</param>
-    /// <param name="unused">Checkpoints that aren't used, and the reasons. Empty if all are used.</param>
-    public static TrialStatus Create(TrialState state, TrialDecision? last, Obstacle? unwritten, string unused)
+    /// <param name="writeObstacle">The problem that kept the trial's grain from writing. Null if there was none.</param>
+    /// <param name="checkpointWarning">Checkpoints that aren't used, and the reasons. Empty if all are used.</param>
+    public static TrialStatus Create(
+        TrialState state,
+        TrialDecision? last,
+        Obstacle? writeObstacle,
+        string checkpointWarning
+    )
     {
         if (state.Phase.HasEnded())
         {
-            return new(state.Reason + unused, "");
+            return new(state.Reason + checkpointWarning, "");
         }
 
-        if (FindObstacle(last, unwritten) is { } obstacle)
+        if (FindObstacle(last, writeObstacle) is { } obstacle)
         {
-            return new($"{obstacle.Text}; continues when possible{unused}", $"{obstacle.Text}; continues when possible")
+            return new(
+                $"{obstacle.Text}; continues when possible{checkpointWarning}",
+                $"{obstacle.Text}; continues when possible"
+            )
             {
                 HasProblem = true,
             };
         }
 
         var reason = last is null or { Reason: "" } ? state.Reason : last.Reason;
-        var redis = unwritten is null ? "" : "; can't save its decisions, because Redis doesn't answer";
+        var redis = writeObstacle is null ? "" : "; can't save its decisions, because Redis doesn't answer";
         var isWaiting = last is { IsWaiting: true } || state.Phase == TrialPhase.Queued;
-        return new(reason + redis + unused, isWaiting ? reason : "")
+        return new(reason + redis + checkpointWarning, isWaiting ? reason : "")
         {
-            HasProblem = isWaiting && (unwritten is not null || last is { HasProblem: true }),
+            HasProblem = isWaiting && (writeObstacle is not null || last is { HasProblem: true }),
         };
     }
 }

@@ -28,7 +28,7 @@ internal sealed class TrialEnvironment(
     private Lease? _seen;
 
     /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if all are used.</summary>
-    public string Unused => _resume.Note;
+    public string CheckpointWarning => _resume.Warning;
 
     private IDevicePoolGrain Pool => grains.GetGrain<IDevicePoolGrain>(0);
 
@@ -54,7 +54,7 @@ internal sealed class TrialEnvironment(
             !isFormed
             && state is { Order.Stop: false, Quorum.Verdict: null }
             && !state.Phase.HasEnded()
-            && await Conflict(state) is { } conflict
+            && await FindConflict(state) is { } conflict
         )
         {
             return new TrialView(null, conflict, null, now) { HasProblem = true };
@@ -80,7 +80,7 @@ internal sealed class TrialEnvironment(
             return new TrialView(decision.Lease, decision.Reason, null, now)
             {
                 HasProblem = decision.HasProblem,
-                Alone = isAlone ? await Durable(state, decision.Lease!) : null,
+                Alone = isAlone ? await FindDurableSource(state, decision.Lease!) : null,
             };
         }
 
@@ -135,7 +135,7 @@ internal sealed class TrialEnvironment(
     /// <summary>Carries out a decision that was already saved.</summary>
     /// <param name="lease">The lease before the decision.</param>
     /// <returns>True if a worker reported something new, so that the trial can make its next decision immediately.</returns>
-    public async Task<bool> CarryOut(TrialDecision decision, Lease? lease)
+    public async Task<bool> Execute(TrialDecision decision, Lease? lease)
     {
         if (decision.Quarantine is { } quarantine)
         {
@@ -159,7 +159,7 @@ internal sealed class TrialEnvironment(
 
     /// <summary>Copies the other trial's checkpoint from which this trial starts.</summary>
     private CheckpointEntry CopyOrigin(TrialOrder order, TrialOrigin origin) =>
-        CheckpointEntry.Of(
+        CheckpointEntry.From(
             _checkpoints.CopyFrom(
                 folderOf(new TrialId(id.Sweep, origin.Trial)),
                 origin.Checkpoint,
@@ -179,19 +179,19 @@ internal sealed class TrialEnvironment(
     /// Returns a message if a user has to decide how the trial continues, for example because its
     /// newest checkpoint can't be continued exactly. Null if the trial can continue by itself.
     /// </summary>
-    private async Task<string?> Conflict(TrialState state)
+    private async Task<string?> FindConflict(TrialState state)
     {
         var order = state.Order!;
         return
             order.Origin is { } origin
             && state.Proposals.Count + order.Checkpoints.Count == 0
-            && !folderOf(new TrialId(id.Sweep, origin.Trial)).Names().Contains(origin.Checkpoint)
+            && !folderOf(new TrialId(id.Sweep, origin.Trial)).ListNames().Contains(origin.Checkpoint)
             ? $"waiting: {origin.Checkpoint} of trial {origin.Trial}, from which this trial starts, is gone; stop this trial and add another: divco add {id.Sweep} --from {origin.Trial}"
-            : await _resume.FindConflict(NewestFirst(state), order.TrialHash, order.Inexact);
+            : await _resume.FindConflict(ListCheckpointsNewestFirst(state), order.TrialHash, order.Inexact);
     }
 
     /// <summary>Lists the checkpoints that the trial can continue from, newest first.</summary>
-    private static List<CheckpointEntry> NewestFirst(TrialState state)
+    private static List<CheckpointEntry> ListCheckpointsNewestFirst(TrialState state)
     {
         List<CheckpointEntry> own =
         [
@@ -209,7 +209,8 @@ internal sealed class TrialEnvironment(
             .ToHashSet();
 
         // Look for an intact checkpoint only while members are chosen. At other times, none is needed.
-        var durable = state.Quorum.Phase == QuorumPhase.Halting ? await Durable(state, lease) : QuorumSource.Beginning;
+        var durable =
+            state.Quorum.Phase == QuorumPhase.Halting ? await FindDurableSource(state, lease) : QuorumSource.Beginning;
         return new QuorumView(lease.Devices, lost, _reports, durable, state.Order!.Stop, time.GetUtcNow());
     }
 
@@ -217,11 +218,11 @@ internal sealed class TrialEnvironment(
     /// Returns the training state to use if no worker is left. That's the newest intact checkpoint. Without
     /// one, it's the other trial's checkpoint from which this trial started, or else the untrained state.
     /// </summary>
-    private async Task<QuorumSource> Durable(TrialState state, Lease lease)
+    private async Task<QuorumSource> FindDurableSource(TrialState state, Lease lease)
     {
         var order = state.Order!;
         var checkpoint = await _resume.Find(
-            NewestFirst(state),
+            ListCheckpointsNewestFirst(state),
             order.TrialHash,
             order.Inexact ? null : lease.Devices[0].HardwareClass
         );

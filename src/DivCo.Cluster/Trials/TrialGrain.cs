@@ -28,7 +28,7 @@ internal sealed class TrialGrain(
     /// pool and sweep notify the trial of changes, so polling is only needed to notice that one of them died.
     /// </summary>
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(500),
-        _periodAlone = TimeSpan.FromSeconds(1);
+        _singleDevicePeriod = TimeSpan.FromSeconds(1);
 
     private readonly TrialMeter _meter = new(time);
 
@@ -36,28 +36,29 @@ internal sealed class TrialGrain(
     /// Finds results of earlier trials. Null on simulated devices: a simulation
     /// shows how a sweep behaves, so every trial has to simulate its training.
     /// </summary>
-    private readonly ReuseIndex? _trained = options.Simulation is null ? new ReuseIndex(options, time, log) : null;
+    private readonly ReuseIndex? _reuseIndex = options.Simulation is null ? new ReuseIndex(options, time, log) : null;
 
     private TrialId _id;
-    private TrialMetrics _journal = null!;
-    private TrialEnvironment _world = null!;
+    private TrialMetrics _metrics = null!;
+    private TrialEnvironment _environment = null!;
     private IGrainTimer? _timer;
-    private TrialDecision? _last;
-    private Obstacle? _unwritten;
+    private TrialDecision? _lastDecision;
+    private Obstacle? _writeObstacle;
     private TrialTimes _times = null!;
 
     private TrialState State => record.State;
 
-    private TrialStatus Note => TrialStatus.Create(State, _last, _unwritten, _world.Unused);
+    private TrialStatus CurrentStatus =>
+        TrialStatus.Create(State, _lastDecision, _writeObstacle, _environment.CheckpointWarning);
 
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
         _id = TrialId.Parse(this.GetPrimaryKeyString());
-        _journal = await TrialMetrics.Open(_id, options.GetTrialFolders(_id).Metrics, time);
-        _world = new TrialEnvironment(
+        _metrics = await TrialMetrics.Open(_id, options.GetTrialFolders(_id).Metrics, time);
+        _environment = new TrialEnvironment(
             _id,
             trial => new CheckpointFolder(options.GetTrialFolders(trial).Checkpoints, time),
-            _trained is null ? null : new ReuseSearch(_id, _trained, GrainFactory, time, log),
+            _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log),
             GrainFactory,
             silos,
             time
@@ -75,7 +76,7 @@ internal sealed class TrialGrain(
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
         _meter.StopCounting();
-        _journal.Close();
+        _metrics.Close();
         return Task.CompletedTask;
     }
 
@@ -86,7 +87,7 @@ internal sealed class TrialGrain(
             TrialLifecycle.ApplyOrder(
                 State,
                 order,
-                TrialLifecycle.IsOfThisRecord(State, order) ? null : await _world.FindCheckpoints(order.TrialHash)
+                TrialLifecycle.IsOfThisRecord(State, order) ? null : await _environment.FindCheckpoints(order.TrialHash)
             )
         );
         if (before?.Run != State.Order!.Run || (before.Stop != order.Stop && !State.Phase.HasEnded()))
@@ -98,13 +99,14 @@ internal sealed class TrialGrain(
         return await Status();
     }
 
-    public Task<TrialReport> Status() => Task.FromResult(TrialReport.Create(State, Note, _journal, GetTimes()));
+    public Task<TrialReport> Status() =>
+        Task.FromResult(TrialReport.Create(State, CurrentStatus, _metrics, GetTimes()));
 
     public Task<IReadOnlyList<TrialEvent>> Events() => Task.FromResult(State.Events);
 
     public async Task<Obstacle?> Report(uint epoch, (int Step, Dictionary<string, double> Metrics)[] losses) =>
         TrialLifecycle.AcceptsReports(State, epoch)
-            ? await Obstacle.TryWrite(() => _journal.AddLosses(epoch, losses), log)
+            ? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses), log)
             : null;
 
     public async Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint)
@@ -128,7 +130,7 @@ internal sealed class TrialGrain(
             : await Obstacle.TryWrite(
                 async () =>
                 {
-                    await _journal.Add(epoch, checkpoint);
+                    await _metrics.Add(epoch, checkpoint);
                     await Write(
                         State with
                         {
@@ -160,26 +162,26 @@ internal sealed class TrialGrain(
         try
         {
             await Decide();
-            ShowStatus(_last, _unwritten is { IsRedis: true } ? _unwritten : null);
+            UpdateStatus(_lastDecision, _writeObstacle is { IsRedis: true } ? _writeObstacle : null);
         }
         catch (Exception e) when (Obstacle.FromException(e) is { } obstacle)
         {
-            ShowStatus(_last, obstacle);
+            UpdateStatus(_lastDecision, obstacle);
         }
     }
 
     private async Task Decide()
     {
-        var (before, isToBeJudged) = (State.Phase, false);
-        _world.Refresh();
-        for (var (round, goesOn) = (0, true); goesOn && round < MaxRounds; round++)
+        var (before, needsSweepDecision) = (State.Phase, false);
+        _environment.Refresh();
+        for (var (round, shouldContinue) = (0, true); shouldContinue && round < MaxRounds; round++)
         {
-            var (state, view) = (State, await _world.Observe(State));
+            var (state, view) = (State, await _environment.Observe(State));
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
-            ShowStatus(decision, _unwritten);
-            if (view.Reused is { } taken)
+            UpdateStatus(decision, _writeObstacle);
+            if (view.Reused is { } reused)
             {
-                await _journal.StartWith(taken.Reports);
+                await _metrics.StartWith(reused.Reports);
             }
 
             await Write(decision.State);
@@ -187,28 +189,29 @@ internal sealed class TrialGrain(
             RecordProgress(decision, view);
             if (decision.Commands.Any(command => command is Prepare))
             {
-                await _journal.TruncateToSource(State.Quorum, Tasks.UpdatesPerStep(State.Order!.Trial));
+                await _metrics.TruncateToSource(State.Quorum, Tasks.UpdatesPerStep(State.Order!.Trial));
             }
 
-            var isNew = await _world.CarryOut(decision, state.Lease);
+            var isNew = await _environment.Execute(decision, state.Lease);
             if (State.Start is { } start && decision.Done?.Proposals.Contains(start) == true)
             {
-                await _journal.Add(State.Quorum.Epoch, start);
+                await _metrics.Add(State.Quorum.Epoch, start);
             }
 
             await Write(decision.Done ?? State);
-            goesOn = decision is { LeavesPool: false, EndsTurn: false } && (isNew || !ReferenceEquals(state, State));
-            isToBeJudged = decision.EndsTurn;
+            shouldContinue =
+                decision is { LeavesPool: false, EndsTurn: false } && (isNew || !ReferenceEquals(state, State));
+            needsSweepDecision = decision.EndsTurn;
         }
 
         if (State is { Phase: var phase, Lease: null } && phase.HasEnded())
         {
             _timer?.Dispose();
             _timer = null;
-            _journal.Close();
+            _metrics.Close();
         }
 
-        if (State.Phase != before || isToBeJudged)
+        if (State.Phase != before || needsSweepDecision)
         {
             GrainFactory.GetGrain<ISweepReports>(_id.Sweep).Notify(_id.Index).Ignore();
         }
@@ -222,9 +225,9 @@ internal sealed class TrialGrain(
         }
 
         var canTrain =
-            !decision.IsWaiting && !State.Order!.Stop && TrialStatus.FindObstacle(decision, _unwritten) is null;
+            !decision.IsWaiting && !State.Order!.Stop && TrialStatus.FindObstacle(decision, _writeObstacle) is null;
         var updates = quorum
-            .Present()
+            .GetPresentDevices()
             .Select(device => quorum.FindReport(device)?.Report.Updates ?? 0)
             .DefaultIfEmpty()
             .Max();
@@ -235,13 +238,13 @@ internal sealed class TrialGrain(
     }
 
     /// <summary>Lets later trials with the same settings find the results of this one, which has ended.</summary>
-    private void RememberResults()
+    private void AddToReuseIndex()
     {
         var order = State.Order!;
         if (State.Proposals.Count + order.Checkpoints.Count > 0)
         {
             var isFromStart = order.Run == 1 && State.Reused is null;
-            _trained?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null);
+            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null);
         }
     }
 
@@ -277,7 +280,7 @@ internal sealed class TrialGrain(
                 : TrialTimes.Begin(time.GetUtcNow(), hasTrained: next.Proposals.Count > 0);
         }
 
-        next = TrialEvents.AddEvents(before, next, _journal.Step, time.GetUtcNow()) with { Times = _times };
+        next = TrialEvents.AddEvents(before, next, _metrics.Step, time.GetUtcNow()) with { Times = _times };
         using var span = Traces
             .Begin($"trial {ClusterTelemetry.ToSnakeCase(next.Phase)}", next.Trace)
             ?.SetTag("divco.trial.id", _id.ToString())
@@ -292,16 +295,16 @@ internal sealed class TrialGrain(
         }
         catch (Exception e) when (Obstacle.FromException(e) is { } obstacle)
         {
-            ShowStatus(_last, obstacle);
+            UpdateStatus(_lastDecision, obstacle);
             throw;
         }
 
-        _unwritten = null;
-        _journal.Touch();
+        _writeObstacle = null;
+        _metrics.BumpRevision();
         _meter.Record(before, next);
         if (next.Phase.HasEnded() && !before.Phase.HasEnded())
         {
-            RememberResults(); // before the devices are free: the next trial on them may have the same settings
+            AddToReuseIndex(); // before the devices are free: the next trial on them may have the same settings
         }
 
         if (before.Phase != next.Phase || before.Reason != next.Reason)
@@ -311,7 +314,7 @@ internal sealed class TrialGrain(
                 _id,
                 next.Quorum.Epoch,
                 next.Phase,
-                next.Reason + _world.Unused
+                next.Reason + _environment.CheckpointWarning
             );
         }
     }
@@ -329,29 +332,35 @@ internal sealed class TrialGrain(
 
     /// <summary>Returns how the trial has spent its time until now. Changes nothing, because it may be called in the middle of a decision.</summary>
     private TrialTimes GetTimes() =>
-        _times.Count(State, _last?.Obstacle ?? _unwritten, _journal.Step, _journal.ReportedAt, time.GetUtcNow());
+        _times.Count(
+            State,
+            _lastDecision?.Obstacle ?? _writeObstacle,
+            _metrics.Step,
+            _metrics.ReportedAt,
+            time.GetUtcNow()
+        );
 
     /// <summary>Updates the status that users see. A new status counts as a change of the trial.</summary>
-    private void ShowStatus(TrialDecision? last, Obstacle? unwritten)
+    private void UpdateStatus(TrialDecision? last, Obstacle? writeObstacle)
     {
-        if (unwritten is not null && _unwritten is null)
+        if (writeObstacle is not null && _writeObstacle is null)
         {
-            log.LogWarning("{Trial} {Obstacle}", _id, unwritten.Text); // log the problem once, not at every retry
+            log.LogWarning("{Trial} {Obstacle}", _id, writeObstacle.Text); // log the problem once, not at every retry
         }
 
-        var before = Note;
-        (_last, _unwritten) = (last, unwritten);
-        _meter.RecordBlocked(!State.Phase.HasEnded() && TrialStatus.FindObstacle(last, unwritten) is not null);
-        if (Note != before)
+        var before = CurrentStatus;
+        (_lastDecision, _writeObstacle) = (last, writeObstacle);
+        _meter.RecordBlocked(!State.Phase.HasEnded() && TrialStatus.FindObstacle(last, writeObstacle) is not null);
+        if (CurrentStatus != before)
         {
-            _journal.Touch();
+            _metrics.BumpRevision();
         }
     }
 
     private void StartTimer() =>
         _timer ??= this.RegisterGrainTimer(
             _ => RunTurn(),
-            new GrainTimerCreationOptions(TimeSpan.Zero, State.Order!.Size.Max == 1 ? _periodAlone : _period)
+            new GrainTimerCreationOptions(TimeSpan.Zero, State.Order!.Size.Max == 1 ? _singleDevicePeriod : _period)
             {
                 KeepAlive = true,
             }

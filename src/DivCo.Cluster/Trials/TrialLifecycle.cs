@@ -138,9 +138,9 @@ internal static class TrialLifecycle
             return new(state, "") { LeavesPool = true, Done = StopWaiting(state) };
         }
 
-        if (view.Reused is { } taken)
+        if (view.Reused is { } reused)
         {
-            return TakeOver(state, taken);
+            return ReuseResults(state, reused);
         }
 
         if (view.Lease is not { } lease)
@@ -158,7 +158,9 @@ internal static class TrialLifecycle
             return new(state, "") { LeavesPool = true, Done = Requeue(state, view.Pool) };
         }
 
-        return view.Quorum is { } quorum ? Lead(state, quorum, timeouts) : new(state with { Lease = view.Lease }, "");
+        return view.Quorum is { } quorum
+            ? AdvanceQuorum(state, quorum, timeouts)
+            : new(state with { Lease = view.Lease }, "");
     }
 
     /// <summary>Gives back the devices of a trial that has ended.</summary>
@@ -176,21 +178,21 @@ internal static class TrialLifecycle
     /// Reuses the results of an earlier trial. If some steps must still be trained, the trial
     /// keeps its devices, but the sweep first compares the results with those of other trials.
     /// </summary>
-    private static TrialDecision TakeOver(TrialState state, ReusedResults taken) =>
+    private static TrialDecision ReuseResults(TrialState state, ReusedResults reused) =>
         new(
             state with
             {
-                Phase = taken.IsWhole ? TrialPhase.Succeeded : TrialPhase.Queued,
-                Reason = taken.Reason,
-                Reused = new ReusedSteps(taken.Found.From.ToString(), taken.Found.Step),
-                Proposals = taken.Checkpoints,
-                Start = taken.Start,
-                Quorum = state.Quorum with { Epoch = taken.Epoch, Judged = taken.Epoch },
+                Phase = reused.IsWhole ? TrialPhase.Succeeded : TrialPhase.Queued,
+                Reason = reused.Reason,
+                Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
+                Proposals = reused.Checkpoints,
+                Start = reused.Start,
+                Quorum = state.Quorum with { Epoch = reused.Epoch, Judged = reused.Epoch },
             },
             ""
         )
         {
-            LeavesPool = taken.IsWhole,
+            LeavesPool = reused.IsWhole,
             EndsTurn = true,
         };
 
@@ -206,7 +208,7 @@ internal static class TrialLifecycle
     }
 
     /// <summary>Makes the next decision of the quorum and applies it to the trial.</summary>
-    private static TrialDecision Lead(TrialState state, QuorumView view, QuorumTimeouts timeouts)
+    private static TrialDecision AdvanceQuorum(TrialState state, QuorumView view, QuorumTimeouts timeouts)
     {
         var quorum = QuorumLifecycle.Next(state.Quorum, view, state.Order!.Size, timeouts);
         var member =
@@ -305,7 +307,7 @@ internal static class TrialLifecycle
         && after with { Lease = before.Lease, Order = before.Order, Proposals = before.Proposals } == before;
 
     /// <summary>Returns the reason for the trial's phase in one word, for metrics.</summary>
-    public static string Cause(TrialState before, TrialState after) =>
+    public static string GetCause(TrialState before, TrialState after) =>
         after.Phase switch
         {
             TrialPhase.Queued => before.Phase == TrialPhase.Running && before.Order?.Run == after.Order?.Run

@@ -35,8 +35,8 @@ internal sealed class TrialLog(string folder)
         using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         file.Position = _read.GetValueOrDefault(path);
         var bytes = new byte[Math.Min(PieceBytes, Math.Max(0, file.Length - file.Position))];
-        var news = bytes.AsSpan(0, file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false));
-        var whole = news[..(news.LastIndexOf((byte)'\n') + 1)];
+        var newBytes = bytes.AsSpan(0, file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false));
+        var whole = newBytes[..(newBytes.LastIndexOf((byte)'\n') + 1)];
         _read[path] = _read.GetValueOrDefault(path) + whole.Length;
         var server = Path.GetFileNameWithoutExtension(path);
         return
@@ -81,7 +81,7 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
 
     private const string Trial = "Trial";
     private const int Backlog = 1000;
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
 
     private readonly Channel<(TrialId Trial, TrialLogRecord Record)> _queue = Channel.CreateBounded<(
         TrialId,
@@ -96,7 +96,7 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
     {
         _queue.Writer.TryComplete();
         // Give up on remaining lines if the file system hangs.
-        _ = Task.WaitAny([_pump ?? Task.CompletedTask], _patience);
+        _ = Task.WaitAny([_pump ?? Task.CompletedTask], _timeout);
     }
 
     private void Write(TrialId trial, LogLevel level, string text)

@@ -26,7 +26,7 @@ internal sealed class TrialMeter(TimeProvider time)
         {
             ClusterTelemetry.CountTrialTransition(
                 ClusterTelemetry.ToSnakeCase(now.Phase),
-                TrialLifecycle.Cause(before, now)
+                TrialLifecycle.GetCause(before, now)
             );
         }
     }

@@ -10,12 +10,12 @@ internal sealed class TrialMetrics
     private readonly TimeProvider _time;
     private LatestMetrics _latest = new();
     private CheckpointEntry? _checkpoint;
-    private uint _cutFor;
+    private uint _truncatedFor;
 
     private TrialMetrics(TrialId id, MetricsFile file, TimeProvider time)
     {
         (_id, _file, _time) = (id, file, time);
-        Touch();
+        BumpRevision();
     }
 
     public int Step => _latest.Step;
@@ -37,7 +37,7 @@ internal sealed class TrialMetrics
         return journal;
     }
 
-    public void Touch() => Revision = Math.Max(Revision + 1, _time.GetUtcNow().ToUnixTimeMilliseconds());
+    public void BumpRevision() => Revision = Math.Max(Revision + 1, _time.GetUtcNow().ToUnixTimeMilliseconds());
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
     public async Task AddLosses(uint epoch, IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses)
@@ -74,7 +74,7 @@ internal sealed class TrialMetrics
             _latest.Add(line.Step, line.Metrics);
         }
 
-        Touch();
+        BumpRevision();
     }
 
     /// <summary>
@@ -83,15 +83,15 @@ internal sealed class TrialMetrics
     /// </summary>
     public async Task TruncateToSource(QuorumState now, int updatesPerStep)
     {
-        if (now.Source is not { } source || _cutFor == now.Epoch)
+        if (now.Source is not { } source || _truncatedFor == now.Epoch)
         {
             return;
         }
 
         await _file.TruncateAfter((int)(source.Commit.Updates / updatesPerStep));
-        _cutFor = now.Epoch;
+        _truncatedFor = now.Epoch;
         _latest = await _file.ReadLatest();
-        Touch();
+        BumpRevision();
     }
 
     /// <summary>Closes the file. The next report opens it again.</summary>
@@ -102,7 +102,7 @@ internal sealed class TrialMetrics
         var now = _time.GetUtcNow();
         await _file.Append(_id, epoch, step, metrics, now);
         _latest.Add(step, metrics, now);
-        Touch();
+        BumpRevision();
     }
 }
 

@@ -132,28 +132,28 @@ public sealed record TrialReport(
     [Id(360)]
     public TrialTimes? Times { get; init; }
 
-    internal static TrialReport Create(TrialState state, TrialStatus note, TrialMetrics journal, TrialTimes times) =>
+    internal static TrialReport Create(TrialState state, TrialStatus status, TrialMetrics metrics, TrialTimes times) =>
         new(
             state.Order?.Run ?? 0,
             state.Phase,
-            note.Reason,
+            status.Reason,
             state.Quorum.Epoch,
-            journal.Step,
-            journal.Latest,
+            metrics.Step,
+            metrics.Latest,
             [
                 .. state.Quorum.Phase is QuorumPhase.Running or QuorumPhase.Syncing && state.Lease is not null
                     ? state.Quorum.Members.Select(member => member.Id)
                     : [],
             ],
             state.Proposals,
-            journal.Revision,
+            metrics.Revision,
             state.FirstEpoch
         )
         {
             StartedAt = state.StartedAt,
             EndedAt = state.EndedAt,
-            Waiting = note.Waiting,
-            HasProblem = note.HasProblem,
+            Waiting = status.Waiting,
+            HasProblem = status.HasProblem,
             Reused = state.Reused,
             Times = times,
         };

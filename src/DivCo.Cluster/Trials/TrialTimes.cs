@@ -87,8 +87,8 @@ public sealed record TrialTimes
         }
 
         // The pool ends a lease that isn't renewed. So if all servers were down, count device time only until the lease expired.
-        var lastSign = reportedAt > Until ? reportedAt.Value : Until;
-        var end = Earlier(now, lastSign + DevicePoolGrain.RenewalTimeout);
+        var lastActivity = reportedAt > Until ? reportedAt.Value : Until;
+        var end = Min(now, lastActivity + DevicePoolGrain.RenewalTimeout);
         var leased = end - Until;
         var next = this with
         {
@@ -119,7 +119,7 @@ public sealed record TrialTimes
             };
     }
 
-    private static DateTimeOffset Earlier(DateTimeOffset one, DateTimeOffset other) => one < other ? one : other;
+    private static DateTimeOffset Min(DateTimeOffset one, DateTimeOffset other) => one < other ? one : other;
 }
 
 /// <summary>Device time on one day in UTC: the time of each leased device, added up.</summary>

@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Trials;
 [KeepAlive, DevicePlacement]
 internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options) : Grain, IWorkerGrain
 {
-    private TrainingSession Session => devices.Session(this.GetPrimaryKeyString());
+    private TrainingSession Session => devices.GetSession(this.GetPrimaryKeyString());
 
     public Task<QuorumReport?> Report(WorkerTicket ticket) => Task.FromResult(Session.Report(ticket, null));
 

@@ -76,30 +76,30 @@ internal static class ExchangeMarshaller
     private static void WriteFields(PeerMessage message, SerializationContext context)
     {
         var header = new Header(stackalloc byte[MaxHeaderBytes]);
-        header.Number(Field.Kind, (long)message.Kind);
-        header.Number(Field.Epoch, message.Epoch);
-        header.Fixed(Field.QuorumHash, message.QuorumHash);
-        header.Number(Field.Update, message.Operation.Update);
-        header.Number(Field.Bucket, message.Operation.Bucket);
-        header.Number(Field.Chunk, message.Chunk);
-        header.Number(Field.NodeStart, message.Node.Start);
-        header.Number(Field.NodeSize, message.Node.Size);
-        header.Number(Field.Element, (long)message.Element);
-        header.Text(Field.TrialId, message.TrialId);
-        header.Number(Field.FromRank, message.FromRank);
-        header.Number(Field.ToRank, message.ToRank);
-        header.Text(Field.Reason, message.Reason);
-        header.Number(Field.Block, message.Block);
-        header.Number(Field.BlockBytes, message.BlockBytes);
+        header.WriteNumber(Field.Kind, (long)message.Kind);
+        header.WriteNumber(Field.Epoch, message.Epoch);
+        header.WriteFixed(Field.QuorumHash, message.QuorumHash);
+        header.WriteNumber(Field.Update, message.Operation.Update);
+        header.WriteNumber(Field.Bucket, message.Operation.Bucket);
+        header.WriteNumber(Field.Chunk, message.Chunk);
+        header.WriteNumber(Field.NodeStart, message.Node.Start);
+        header.WriteNumber(Field.NodeSize, message.Node.Size);
+        header.WriteNumber(Field.Element, (long)message.Element);
+        header.WriteText(Field.TrialId, message.TrialId);
+        header.WriteNumber(Field.FromRank, message.FromRank);
+        header.WriteNumber(Field.ToRank, message.ToRank);
+        header.WriteText(Field.Reason, message.Reason);
+        header.WriteNumber(Field.Block, message.Block);
+        header.WriteNumber(Field.BlockBytes, message.BlockBytes);
         if (message.Memory.Process != 0)
         {
-            header.Number(Field.MemoryProcess, message.Memory.Process);
-            header.Number(Field.MemoryFile, message.Memory.File);
-            header.Fixed(Field.MemoryNonce, message.Memory.Nonce);
+            header.WriteNumber(Field.MemoryProcess, message.Memory.Process);
+            header.WriteNumber(Field.MemoryFile, message.Memory.File);
+            header.WriteFixed(Field.MemoryNonce, message.Memory.Nonce);
         }
 
         var payload = message.Payload is null ? [] : message.Payload.Bytes;
-        header.Length(Field.Payload, payload.Length);
+        header.WriteLength(Field.Payload, payload.Length);
 
         var written = header.Written;
         context.SetPayloadLength(written.Length + payload.Length);
@@ -189,7 +189,7 @@ internal static class ExchangeMarshaller
             }
         }
 
-        return new PeerMessage(payload.IsEmpty ? null : Pooled(payload))
+        return new PeerMessage(payload.IsEmpty ? null : CopyToPool(payload))
         {
             Kind = kind,
             Epoch = epoch,
@@ -208,7 +208,7 @@ internal static class ExchangeMarshaller
         };
     }
 
-    private static Payload Pooled(ReadOnlySequence<byte> bytes)
+    private static Payload CopyToPool(ReadOnlySequence<byte> bytes)
     {
         var payload = Payload.Rent((int)bytes.Length);
         bytes.CopyTo(payload.Bytes);
@@ -287,23 +287,23 @@ internal static class ExchangeMarshaller
 
         public readonly ReadOnlySpan<byte> Written => _buffer[.._length];
 
-        public void Number(Field field, long value)
+        public void WriteNumber(Field field, long value)
         {
             if (value != 0)
             {
-                Tag(field, Wire.Varint);
-                Varint((ulong)value);
+                WriteTag(field, Wire.Varint);
+                WriteVarint((ulong)value);
             }
         }
 
-        public void Fixed(Field field, ulong value)
+        public void WriteFixed(Field field, ulong value)
         {
-            Tag(field, Wire.Fixed64);
+            WriteTag(field, Wire.Fixed64);
             BinaryPrimitives.WriteUInt64LittleEndian(_buffer[_length..], value);
             _length += sizeof(ulong);
         }
 
-        public void Text(Field field, string text)
+        public void WriteText(Field field, string text)
         {
             // Shorten text that exceeds the reader's limit. Only the reason of a Leave message can be that long.
             var cut = text.AsSpan();
@@ -312,22 +312,22 @@ internal static class ExchangeMarshaller
                 cut = cut[..(cut.Length * 3 / 4)];
             }
 
-            Length(field, Encoding.UTF8.GetByteCount(cut));
+            WriteLength(field, Encoding.UTF8.GetByteCount(cut));
             _length += Encoding.UTF8.GetBytes(cut, _buffer[_length..]);
         }
 
-        public void Length(Field field, int length)
+        public void WriteLength(Field field, int length)
         {
             if (length > 0)
             {
-                Tag(field, Wire.Bytes);
-                Varint((ulong)length);
+                WriteTag(field, Wire.Bytes);
+                WriteVarint((ulong)length);
             }
         }
 
-        private void Tag(Field field, Wire wire) => Varint(((ulong)field << 3) | (ulong)wire);
+        private void WriteTag(Field field, Wire wire) => WriteVarint(((ulong)field << 3) | (ulong)wire);
 
-        private void Varint(ulong value)
+        private void WriteVarint(ulong value)
         {
             for (; value >= 0x80; value >>= 7)
             {

@@ -92,7 +92,7 @@ public sealed class BitFlip
     /// </summary>
     public void FlipShard(string device, long update, int shard, Span<float> values)
     {
-        if (Shard == shard && Hits(device, update))
+        if (Shard == shard && Matches(device, update))
         {
             Flip(values);
         }
@@ -108,7 +108,7 @@ public sealed class BitFlip
             && at.Bucket == operation.Bucket
             && at.Element >= chunk.Start.Value
             && at.Element < chunk.End.Value
-            && Hits(device, operation.Update)
+            && Matches(device, operation.Update)
         )
         {
             Flip(sum[(at.Element - chunk.Start.Value)..]);
@@ -122,7 +122,7 @@ public sealed class BitFlip
     private static void Flip<T>(Span<T> values)
         where T : unmanaged => MemoryMarshal.AsBytes(values)[1] ^= 0x10;
 
-    private bool Hits(string device, long update) =>
+    private bool Matches(string device, long update) =>
         update == Update && device == Device && Interlocked.Decrement(ref _left) >= 0;
 
     private static FormatException Malformed(string text) =>

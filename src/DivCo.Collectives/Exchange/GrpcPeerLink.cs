@@ -119,7 +119,7 @@ internal sealed class GrpcPeerLink : IPeerLink
             var call = peer.AsyncClientStreamingCall(
                 ExchangeCall.Method,
                 null,
-                new CallOptions(Headers(), cancellationToken: _cut.Token)
+                new CallOptions(CreateHeaders(), cancellationToken: _cut.Token)
             );
             try
             {
@@ -189,7 +189,7 @@ internal sealed class GrpcPeerLink : IPeerLink
     }
 
     /// <summary>Returns the request headers: the cluster's key, and the trace context of this rank's training.</summary>
-    private Metadata Headers()
+    private Metadata CreateHeaders()
     {
         var headers = _dialer.CreateAuthHeaders();
         if (Activity.Current is { Recorded: true, Id: { } id })

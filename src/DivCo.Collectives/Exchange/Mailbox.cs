@@ -54,7 +54,7 @@ internal sealed class Mailbox : IDisposable
             State = MailboxState.Open;
         }
 
-        _wakeOnAbort = abort.Register(Wake);
+        _wakeOnAbort = abort.Register(NotifyWaiters);
     }
 
     /// <summary>Registers a peer's stream. Returns false if the peer already has one.</summary>
@@ -78,7 +78,7 @@ internal sealed class Mailbox : IDisposable
         lock (_gate)
         {
             var peer = _peers[from];
-            peer.Heard = Stopwatch.GetTimestamp();
+            peer.LastSeen = Stopwatch.GetTimestamp();
             switch (message.Kind)
             {
                 case MessageKind.Hello or MessageKind.Heartbeat:
@@ -226,7 +226,7 @@ internal sealed class Mailbox : IDisposable
         if (peer.Room is { } room && peer.QueuedBytes < QueueLimit / 2)
         {
             // This resumes the peer's paused stream, so measure its silence from now on.
-            peer.Heard = Stopwatch.GetTimestamp();
+            peer.LastSeen = Stopwatch.GetTimestamp();
             peer.Room = null;
             room.TrySetResult();
         }
@@ -247,16 +247,16 @@ internal sealed class Mailbox : IDisposable
             }
 
             var peer = _peers[rank];
-            var signs = new PeerStatus(
+            var status = new PeerStatus(
                 peer.Failure,
                 peer.Left,
                 due[rank],
-                peer.Heard is { } heard ? Stopwatch.GetElapsedTime(heard, now) : null,
+                peer.LastSeen is { } lastSeen ? Stopwatch.GetElapsedTime(lastSeen, now) : null,
                 Stopwatch.GetElapsedTime(_joined, now),
                 Stopwatch.GetElapsedTime(started, now),
                 Unread: peer.InProcess || peer.Room is not null
             );
-            var (lost, lookAgainIn) = PeerHealth.Check(signs, _timeouts);
+            var (lost, recheckIn) = PeerHealth.Check(status, _timeouts);
             if (lost is not null)
             {
                 var waited = Stopwatch.GetElapsedTime(started, now).TotalSeconds;
@@ -268,13 +268,13 @@ internal sealed class Mailbox : IDisposable
                 );
             }
 
-            wait = lookAgainIn < wait ? lookAgainIn : wait;
+            wait = recheckIn < wait ? recheckIn : wait;
         }
 
         return wait + TimeSpan.FromMilliseconds(1);
     }
 
-    private void Wake()
+    private void NotifyWaiters()
     {
         lock (_gate)
         {
@@ -292,7 +292,7 @@ internal sealed class Mailbox : IDisposable
 
         public TaskCompletionSource? Room { get; set; }
 
-        public long? Heard { get; set; }
+        public long? LastSeen { get; set; }
 
         public bool Connected { get; set; }
 

@@ -83,9 +83,9 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links, MappedMem
     public (int From, PeerMessage Message)? TryReceive()
     {
         var received = mailbox.TryTake(Operation, _due);
-        if (received is { } come)
+        if (received is { } incoming)
         {
-            Taken[come.From] += come.Message.Payload?.Length ?? 0;
+            Taken[incoming.From] += incoming.Message.Payload?.Length ?? 0;
         }
 
         return received;
@@ -115,7 +115,13 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links, MappedMem
         _due[from]--;
     }
 
-    public PeerMessage Compose(MessageKind kind, int chunk, TreeNode node, ElementType element, Payload? payload) =>
+    public PeerMessage CreateMessage(
+        MessageKind kind,
+        int chunk,
+        TreeNode node,
+        ElementType element,
+        Payload? payload
+    ) =>
         new(payload)
         {
             Kind = kind,

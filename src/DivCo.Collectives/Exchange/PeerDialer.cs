@@ -99,7 +99,7 @@ public static partial class LocalSocket
         try
         {
             await socket.ConnectAsync(endpoint, cancel);
-            if (UserBehind(socket) == EffectiveUser())
+            if (GetPeerUserId(socket) == EffectiveUser())
             {
                 return new NetworkStream(socket, ownsSocket: true);
             }
@@ -118,7 +118,7 @@ public static partial class LocalSocket
         return null;
     }
 
-    private static uint UserBehind(Socket socket)
+    private static uint GetPeerUserId(Socket socket)
     {
         Span<int> processUserGroup = stackalloc int[3];
         socket.GetRawSocketOption(SolSocket, SoPeerCredentials, MemoryMarshal.AsBytes(processUserGroup));

@@ -39,7 +39,7 @@ internal sealed class StateFetch(
     public StateStream Read(StateTransfer reading)
     {
         var offer = reading.Offer;
-        return Stream(
+        return CreateStream(
             new StateHeader
             {
                 Bytes = offer.Bytes,
@@ -61,18 +61,20 @@ internal sealed class StateFetch(
         try
         {
             return Task.WaitAny([_header.Task], timeout) == 0
-                ? Stream(_header.Task.GetAwaiter().GetResult(), _pipe.Reader, _stop.Cancel)
+                ? CreateStream(_header.Task.GetAwaiter().GetResult(), _pipe.Reader, _stop.Cancel)
                 : throw new TimeoutException($"it didn't start within {timeout.TotalSeconds:0.#} s");
         }
         catch (Exception exception)
         {
             _stop.Cancel();
-            throw abort.IsCancellationRequested ? new OperationCanceledException(abort) : Lost(exception);
+            throw abort.IsCancellationRequested
+                ? new OperationCanceledException(abort)
+                : CreateLostException(exception);
         }
     }
 
-    private StateStream Stream(StateHeader header, PipeReader content, Action close) =>
-        new(header.Bytes, header.Updates, header.Sha256, content, 2 * timeouts.Peer, Lost, close, abort);
+    private StateStream CreateStream(StateHeader header, PipeReader content, Action close) =>
+        new(header.Bytes, header.Updates, header.Sha256, content, 2 * timeouts.Peer, CreateLostException, close, abort);
 
     private async Task RunAsync()
     {
@@ -164,7 +166,7 @@ internal sealed class StateFetch(
             _ => TimeSpan.Zero,
         };
 
-    private PeerLostException Lost(Exception exception)
+    private PeerLostException CreateLostException(Exception exception)
     {
         var reason = exception is RpcException rpc ? rpc.Status.Detail : exception.Message;
         return new PeerLostException(

@@ -8,7 +8,7 @@ internal sealed class StateOffers
     private static readonly TimeSpan _revokeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new();
-    private RecentTrials<Entry> _newest = NewMemory(256);
+    private RecentTrials<Entry> _newest = CreateCache(256);
     private int _running;
 
     /// <summary>Maximum number of concurrent transfers.</summary>
@@ -17,7 +17,7 @@ internal sealed class StateOffers
     /// <summary>Number of trials whose newest offer is remembered. Must be set before the first offer.</summary>
     public int RememberedTrials
     {
-        set => _newest = NewMemory(value);
+        set => _newest = CreateCache(value);
     }
 
     /// <summary>A transfer fails if its receiver reads nothing for this long.</summary>
@@ -66,7 +66,7 @@ internal sealed class StateOffers
         }
     }
 
-    private static RecentTrials<Entry> NewMemory(int trials) => new(trials, entry => !entry.IsRevoked);
+    private static RecentTrials<Entry> CreateCache(int trials) => new(trials, entry => !entry.IsRevoked);
 
     private (StateAdmission Admission, string Reason) Decide(
         string trialId,

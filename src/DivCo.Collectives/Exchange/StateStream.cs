@@ -14,12 +14,12 @@ public sealed class StateStream : Stream
 {
     private readonly PipeReader _content;
     private readonly Func<Exception, Exception> _describe;
-    private readonly TimeSpan _patience;
+    private readonly TimeSpan _timeout;
     private readonly CancellationToken _abort;
     private readonly Action _close;
     private long _read;
 
-    /// <param name="patience">Longest wait for more data.</param>
+    /// <param name="timeout">Longest wait for more data.</param>
     /// <param name="describe">Converts the error that ended the transfer to the exception that reading throws.</param>
     /// <param name="close">Called when the stream is disposed.</param>
     internal StateStream(
@@ -27,14 +27,14 @@ public sealed class StateStream : Stream
         long updates,
         string sha256,
         PipeReader content,
-        TimeSpan patience,
+        TimeSpan timeout,
         Func<Exception, Exception> describe,
         Action close,
         CancellationToken abort
     )
     {
         (Bytes, Updates, Sha256) = (bytes, updates, sha256);
-        (_content, _patience, _describe, _close, _abort) = (content, patience, describe, close, abort);
+        (_content, _timeout, _describe, _close, _abort) = (content, timeout, describe, close, abort);
     }
 
     /// <summary>Size of the whole state in bytes, as announced by the source.</summary>
@@ -111,9 +111,9 @@ public sealed class StateStream : Stream
     private ReadResult Next()
     {
         var next = _content.ReadAsync(_abort).AsTask();
-        return Task.WaitAny([next], _patience) == 0
+        return Task.WaitAny([next], _timeout) == 0
             ? next.GetAwaiter().GetResult()
-            : throw new TimeoutException($"it sent nothing for {_patience.TotalSeconds:0.###} s");
+            : throw new TimeoutException($"it sent nothing for {_timeout.TotalSeconds:0.###} s");
     }
 }
 

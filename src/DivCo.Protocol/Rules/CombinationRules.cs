@@ -84,11 +84,11 @@ internal static class CombinationRules
             );
         }
 
-        if (spec.Method == SweepSpecRules.GridMethod && spec.Limits.MaxTrials < GridSize.Of(spec))
+        if (spec.Method == SweepSpecRules.GridMethod && spec.Limits.MaxTrials < GridSize.Compute(spec))
         {
             yield return new(
                 "limits.max_trials",
-                $"only the first {spec.Limits.MaxTrials} of {GridSize.Of(spec)} combinations will be trained"
+                $"only the first {spec.Limits.MaxTrials} of {GridSize.Compute(spec)} combinations will be trained"
             );
         }
     }
@@ -144,7 +144,7 @@ internal static class CombinationRules
         var data = space.Integers("shards.data").Where(value => value >= 1).DefaultIfEmpty(1).Min();
         var negatives = space.Integers("shards.negatives").Where(value => value >= 1).DefaultIfEmpty(1).Min();
         negatives = representatives.All(representative =>
-            TrialFields.Of("shards.negatives").HasMeaningIn(representative)
+            TrialFields.Get("shards.negatives").HasMeaningIn(representative)
         )
             ? negatives
             : 1;

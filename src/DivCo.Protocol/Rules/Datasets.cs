@@ -116,7 +116,7 @@ internal static class DatasetRules
     private static Violation? CheckTask(FieldValues space) =>
         (
             from task in space.Texts("task")
-            where TrialFields.Of("task").Rule.Allows(Value.ForString(task))
+            where TrialFields.Get("task").Rule.Allows(Value.ForString(task))
             from set in KnownDataset.FindIn(space)
             where !set.Tasks.Contains(task)
             select new Violation(
@@ -140,7 +140,7 @@ internal static class DatasetRules
             where set.Form is not null
             let need = of(set.Form!)
             from value in space.Integers(path)
-            where value != need.Only && TrialFields.Of(path).Rule.Allows(Value.ForNumber(value))
+            where value != need.Only && TrialFields.Get(path).Rule.Allows(Value.ForNumber(value))
             select new Violation(space.FieldOf(path), $"{value} does not fit {set.Name}: {need.Why}; use {need.Only}")
         ).FirstOrDefault();
 
@@ -180,7 +180,7 @@ internal static class DatasetRules
             from set in KnownDataset.FindIn(space)
             let most = space.Texts("task").Contains(Tasks.ClassConditional) ? set.Images : set.Images / 2
             from batch in space.Integers("batch_size")
-            where batch > most && TrialFields.Of("batch_size").Rule.Allows(Value.ForNumber(batch))
+            where batch > most && TrialFields.Get("batch_size").Rule.Allows(Value.ForNumber(batch))
             select new Violation(
                 space.FieldOf("batch_size"),
                 $"{batch} is too large for {set.Name}, which has {set.Images} images; use at most {most}"

@@ -116,7 +116,7 @@ internal static class TrialRules
     /// <summary>Returns the reason why the field can't have the value. Null if it can.</summary>
     internal static string? FindError(string path, Value value)
     {
-        var rule = TrialFields.Of(path).Rule;
+        var rule = TrialFields.Get(path).Rule;
         var field = ParameterPath.Find(path)!;
         if (ParameterPath.Convert(field, value) is null)
         {

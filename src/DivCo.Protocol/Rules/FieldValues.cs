@@ -62,7 +62,7 @@ internal sealed class FieldValues(SweepSpec spec)
     /// </summary>
     public IEnumerable<Value> Extremes(string path)
     {
-        var (parameter, rule) = (spec.Parameters[path], TrialFields.Of(path).Rule);
+        var (parameter, rule) = (spec.Parameters[path], TrialFields.Get(path).Rule);
         IEnumerable<Value> values =
             parameter.Values.Count > 0
                 ? parameter.Values

@@ -57,7 +57,7 @@ internal static class GoalRules
         List<Violation> violations =
         [
             .. from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
-            where ParameterPath.Find(path) is not null && (!TrialFields.Of(path).MayChange || path == "steps")
+            where ParameterPath.Find(path) is not null && (!TrialFields.Get(path).MayChange || path == "steps")
             select new Violation(
                 $"parameters.{path}",
                 "changes the networks or the data, but with pbt, trials continue from the checkpoints of other trials; set a fixed value in trial, "

@@ -75,7 +75,7 @@ public static class NetworkFields
         );
 
     /// <summary>Returns a copy of a spec that only has the fields that name networks.</summary>
-    public static SweepSpec Alone(SweepSpec spec)
+    public static SweepSpec KeepOnlyNetworks(SweepSpec spec)
     {
         var alone = new SweepSpec { Trial = new TrialSpec() };
         foreach (var path in _paths)

@@ -102,7 +102,7 @@ internal static class PairedFields
         trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
 
     private static bool IsOfOtherTask(string encoder, string task) =>
-        TrialFields.Of("encoder").Rule.Allows(Google.Protobuf.WellKnownTypes.Value.ForString(encoder))
+        TrialFields.Get("encoder").Rule.Allows(Google.Protobuf.WellKnownTypes.Value.ForString(encoder))
         && (
             (task == Tasks.Paired && !_encoders.Contains(encoder))
             || (task == Tasks.Unpaired && _encoders.Contains(encoder))

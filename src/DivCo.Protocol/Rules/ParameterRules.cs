@@ -105,14 +105,14 @@ internal static class ParameterRules
 
     private static List<Violation> CheckRange(string key, string path, FieldDescriptor field, ParameterSpec parameter)
     {
-        if (TrialFields.Of(path).Rule is not FieldRule.Range)
+        if (TrialFields.Get(path).Rule is not FieldRule.Range)
         {
             return
             [
                 new(
                     key,
                     $"allows only certain values, not a range; use values: [...], in which each value must be "
-                        + TrialFields.Of(path).Rule.Allowed
+                        + TrialFields.Get(path).Rule.Allowed
                 ),
             ];
         }

@@ -70,7 +70,7 @@ internal static class SearchRules
     }
 
     private static Violation? Grid(SweepSpec spec) =>
-        spec.Method == SweepSpecRules.GridMethod && GridSize.Of(spec) is > SweepLimits.MaxTrials and var grid
+        spec.Method == SweepSpecRules.GridMethod && GridSize.Compute(spec) is > SweepLimits.MaxTrials and var grid
             ? new(
                 "parameters",
                 $"the grid has {(grid == long.MaxValue ? "more than 10^18" : grid)} combinations, but at most "
@@ -86,7 +86,7 @@ public static class GridSize
     /// Returns the number of combinations of all listed values, at most <see cref="long.MaxValue"/>. A parameter without values counts as
     /// one value.
     /// </summary>
-    public static long Of(SweepSpec spec)
+    public static long Compute(SweepSpec spec)
     {
         ArgumentNullException.ThrowIfNull(spec);
         var size = 1L;

@@ -84,7 +84,7 @@ public static class SweepFields
                     (int)
                         Math.Min(
                             int.MaxValue,
-                            spec.Method == SweepSpecRules.GridMethod ? GridSize.Of(spec)
+                            spec.Method == SweepSpecRules.GridMethod ? GridSize.Compute(spec)
                                 : spec.Parameters.Count == 0 ? 1
                                 : 10
                         ),

@@ -9,7 +9,7 @@ namespace DivCo.Protocol.Rules;
 public static class SweepSpace
 {
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static SearchSpace Of(SweepSpec spec)
+    public static SearchSpace Create(SweepSpec spec)
     {
         ArgumentNullException.ThrowIfNull(spec);
         var searched = TrialFields.All.Where(field => spec.Parameters.ContainsKey(field.Path)).ToList();

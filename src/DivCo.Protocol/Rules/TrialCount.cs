@@ -12,14 +12,14 @@ public static class TrialCount
     /// <summary>Returns how many different trials the search can draw. Null if there are more than a sweep may have.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static long? CountDifferent(SweepSpec spec) =>
-        _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Of(one)))).Value;
+        _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
 
     /// <summary>Returns the maximum number of trials of the sweep, without those that users add.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static int Maximum(SweepSpec spec)
     {
         ArgumentNullException.ThrowIfNull(spec);
-        if (CountDifferent(spec) is not { } different || SearchMethods.Of(spec.Method).Replaces)
+        if (CountDifferent(spec) is not { } different || SearchMethods.Get(spec.Method).Replaces)
         {
             return spec.Limits.MaxTrials;
         }

@@ -485,7 +485,7 @@ public static class TrialFields
     private static readonly Dictionary<string, SpecField> _byPath = All.ToDictionary(field => field.Path);
 
     /// <summary>Returns the field with this path below <c>trial</c>.</summary>
-    public static SpecField Of(string path) => _byPath[path];
+    public static SpecField Get(string path) => _byPath[path];
 
     /// <summary>
     /// Returns the default number of data shards: the largest of 4, 2 and 1 that leaves at least 16 conditions in a shard, for

@@ -73,18 +73,18 @@ internal sealed class GaussianProcess
     /// Returns how badly the model with these hyperparameters explains the values: the negative log-likelihood, plus a small penalty for
     /// unusual length scales and noise.
     /// </summary>
-    public static double Misfit(Layout layout, double[][] points, double[] values, double[] settings)
+    public static double NegativeLogPosterior(Layout layout, double[][] points, double[] values, double[] settings)
     {
         var (model, dimensions) = (new GaussianProcess(layout, points, values, settings), settings.Length - 1);
-        var misfit = (0.5 * points.Length * Exact.Ln(model._scale)) + (0.5 * model.LogDeterminant);
-        var usual = UsualLength(dimensions);
+        var loss = (0.5 * points.Length * Exact.Ln(model._scale)) + (0.5 * model.LogDeterminant);
+        var prior = PriorLogLength(dimensions);
         for (var j = 0; j < dimensions; j++)
         {
-            misfit += 0.5 * (settings[j] - usual) * (settings[j] - usual);
+            loss += 0.5 * (settings[j] - prior) * (settings[j] - prior);
         }
 
-        var noise = (settings[dimensions] - UsualNoise) / 2.5;
-        return misfit + (0.5 * noise * noise);
+        var noise = (settings[dimensions] - PriorLogNoise) / 2.5;
+        return loss + (0.5 * noise * noise);
     }
 
     /// <summary>
@@ -93,8 +93,8 @@ internal sealed class GaussianProcess
     /// </summary>
     public static double[] Fit(Layout layout, double[][] points, double[] values, int dimensions)
     {
-        double[] settings = [.. Enumerable.Repeat(UsualLength(dimensions), dimensions), UsualNoise];
-        var lowest = Misfit(layout, points, values, settings);
+        double[] settings = [.. Enumerable.Repeat(PriorLogLength(dimensions), dimensions), PriorLogNoise];
+        var lowest = NegativeLogPosterior(layout, points, values, settings);
         for (var step = 1.0; step > 0.12; )
         {
             var helped = false;
@@ -104,10 +104,10 @@ internal sealed class GaussianProcess
                 {
                     var before = settings[j];
                     settings[j] += j == dimensions ? 2 * way : way;
-                    var misfit = Misfit(layout, points, values, settings);
-                    if (misfit < lowest)
+                    var loss = NegativeLogPosterior(layout, points, values, settings);
+                    if (loss < lowest)
                     {
-                        (lowest, helped) = (misfit, true);
+                        (lowest, helped) = (loss, true);
                         break;
                     }
 
@@ -140,9 +140,9 @@ internal sealed class GaussianProcess
         return (mean, Math.Sqrt(_scale * Math.Max(1 - known, 1e-12)));
     }
 
-    private const double UsualNoise = -6;
+    private const double PriorLogNoise = -6;
 
-    private static double UsualLength(int dimensions) => Exact.Ln(0.5 * Math.Sqrt(dimensions));
+    private static double PriorLogLength(int dimensions) => Exact.Ln(0.5 * Math.Sqrt(dimensions));
 
     /// <summary>Solves L x = values for x, where L is the lower triangular matrix <c>_factor</c>.</summary>
     private double[] Solve(double[] values)
@@ -190,7 +190,7 @@ internal sealed class GaussianProcess
     /// <param name="IsCategory">True for each dimension with listed values (categories). Any two different categories have the same distance.</param>
     internal sealed record Layout(bool[] IsCategory)
     {
-        public static Layout Of(SearchSpace space) =>
+        public static Layout Create(SearchSpace space) =>
             new([.. space.Dimensions.Select(dimension => dimension.Categories > 0)]);
 
         public double[] Coordinates(Point point)

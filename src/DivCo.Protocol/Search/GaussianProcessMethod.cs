@@ -23,16 +23,16 @@ internal sealed class GaussianProcessMethod : ISearchMethod
 
         // 1. Fit the model. Its hyperparameters depend only on the first results, so that they rarely change.
         var finished = SelectResults(results.Finished);
-        var layout = GaussianProcess.Layout.Of(space);
+        var layout = GaussianProcess.Layout.Create(space);
         var points = finished.Select(result => layout.Coordinates(result.Point)).ToList();
-        var few = FittedTo(finished.Count);
+        var few = CountForFit(finished.Count);
         var settings = GaussianProcess.Fit(
             layout,
             [.. points.Take(few)],
-            Scale.Of(finished.Take(few)).Values,
+            Scale.Fit(finished.Take(few)).Values,
             dimensions
         );
-        var scale = Scale.Of(finished);
+        var scale = Scale.Fit(finished);
         var model = new GaussianProcess(layout, [.. points], scale.Values, settings);
         var running = results
             .Running.TakeLast(MostKnown / 2)
@@ -82,8 +82,8 @@ internal sealed class GaussianProcessMethod : ISearchMethod
         }
 
         var best = tried.MaxBy(entry => entry.Gain).Places;
-        var (mean, unsure) = model.Predict(layout.Coordinates(space.PointAt(best)));
-        return new Proposal(space.ValuesAt(best), Explain(results, finished, scale, mean, unsure));
+        var (mean, uncertainty) = model.Predict(layout.Coordinates(space.PointAt(best)));
+        return new Proposal(space.ValuesAt(best), Explain(results, finished, scale, mean, uncertainty));
 
         void Try(double[] coordinates)
         {
@@ -145,7 +145,7 @@ internal sealed class GaussianProcessMethod : ISearchMethod
     /// Returns how many of the first results are used to fit the hyperparameters: the largest of 8, 10, 12, 14, 17 ... that isn't more than
     /// <paramref name="count"/>.
     /// </summary>
-    private static int FittedTo(int count)
+    private static int CountForFit(int count)
     {
         var few = Math.Min(count, 8);
         for (var next = few; next <= count; next = (int)Math.Ceiling(next * 1.15))
@@ -156,10 +156,19 @@ internal sealed class GaussianProcessMethod : ISearchMethod
         return few;
     }
 
-    private static string Explain(SearchResults results, List<Result> finished, Scale scale, double mean, double unsure)
+    private static string Explain(
+        SearchResults results,
+        List<Result> finished,
+        Scale scale,
+        double mean,
+        double uncertainty
+    )
     {
         var best = finished.MinBy(Worth)!;
-        var (expected, around) = (scale.Back(mean), Math.Abs(scale.Back(mean + unsure) - scale.Back(mean)));
+        var (expected, around) = (
+            scale.ToScore(mean),
+            Math.Abs(scale.ToScore(mean + uncertainty) - scale.ToScore(mean))
+        );
         return $"gp: expected to reach {Show(expected * results.Sign)} ± {Show(around)}; best so far {Show(best.Score * results.Sign)} ({best.Name})";
     }
 
@@ -171,7 +180,7 @@ internal sealed class GaussianProcessMethod : ISearchMethod
     /// </summary>
     private sealed record Scale(double[] Values, double Median, double Distance, double Mean, double Deviation)
     {
-        public static Scale Of(IEnumerable<Result> results)
+        public static Scale Fit(IEnumerable<Result> results)
         {
             var scores = results.Select(result => result.Score).ToArray();
             var worst = scores.Where(double.IsFinite).DefaultIfEmpty(0).Max();
@@ -190,7 +199,7 @@ internal sealed class GaussianProcessMethod : ISearchMethod
         }
 
         /// <summary>Converts a value of the model back into a score.</summary>
-        public double Back(double value)
+        public double ToScore(double value)
         {
             var z = (value * Deviation) + Mean;
             return Median + (Distance * (z > 1 ? Exact.Exp(z - 1) : z));

@@ -22,11 +22,11 @@ internal sealed class HalvingRule : IStoppingRule
     /// Compares a trial with the others at every rung that it has reached since the last call, because several checkpoints may arrive at
     /// once. The trial pauses at the first rung where it isn't among the best.
     /// </summary>
-    public StoppingDecision Judge(Curves curves, Curve trial)
+    public StoppingDecision Decide(Curves curves, Curve trial)
     {
         if (trial.Rung is not { } last)
         {
-            return JudgeNewest(curves, trial);
+            return DecideLegacy(curves, trial);
         }
 
         var reached = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step;
@@ -49,9 +49,9 @@ internal sealed class HalvingRule : IStoppingRule
     /// Decides like releases before 0.4, so that their sweeps can be replayed: only at the newest rung, and only with the first checkpoint
     /// that reaches it.
     /// </summary>
-    private static StoppingDecision JudgeNewest(Curves curves, Curve trial)
+    private static StoppingDecision DecideLegacy(Curves curves, Curve trial)
     {
-        if (Reached(curves, trial) is not { } rung)
+        if (FindHighestRung(curves, trial) is not { } rung)
         {
             return new StoppingDecision(TrialAction.Continue, DescribeProgress(0));
         }
@@ -150,7 +150,7 @@ internal sealed class HalvingRule : IStoppingRule
     /// <summary>
     /// Returns the highest rung that the trial has reached. Null if there is none, or if the trial has made all its steps.
     /// </summary>
-    private static int? Reached(Curves curves, Curve trial)
+    private static int? FindHighestRung(Curves curves, Curve trial)
     {
         var reached = Rungs(curves, trial.Steps)
             .TakeWhile(rung => trial.ScoreAt(rung) is not null)

@@ -98,5 +98,5 @@ public static class SearchMethods
     ];
 
     /// <summary>Returns the method with this name. The name must be valid.</summary>
-    public static SearchMethod Of(string name) => All.First(method => method.Name == name);
+    public static SearchMethod Get(string name) => All.First(method => method.Name == name);
 }

@@ -8,7 +8,7 @@ namespace DivCo.Protocol.Search;
 public interface IStoppingRule
 {
     /// <summary>Decides whether a running or paused trial continues, from its own progress and that of the others.</summary>
-    StoppingDecision Judge(Curves curves, Curve trial);
+    StoppingDecision Decide(Curves curves, Curve trial);
 
     /// <summary>
     /// Estimates, before anything trains, which share of all steps the trials will make. Also returns the reason in words.
@@ -133,5 +133,5 @@ public static class StoppingRules
     ];
 
     /// <summary>Returns the rule with this name. The name must be valid.</summary>
-    public static IStoppingRule Of(string name) => All.First(rule => rule.Name == name).Rule;
+    public static IStoppingRule Get(string name) => All.First(rule => rule.Name == name).Rule;
 }

@@ -7,7 +7,7 @@ internal sealed class MedianRule : IStoppingRule
 {
     private const int FewestOthers = 4;
 
-    public StoppingDecision Judge(Curves curves, Curve trial)
+    public StoppingDecision Decide(Curves curves, Curve trial)
     {
         if (trial.Values.Count == 0 || trial.Values[^1].Step < curves.MinSteps || trial.Values[^1].Step >= trial.Steps)
         {

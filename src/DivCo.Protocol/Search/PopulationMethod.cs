@@ -18,7 +18,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     private const double Move = 0.15;
 
     /// <summary>Share of settings that are drawn at random instead of changed slightly.</summary>
-    private const double Anew = 0.25;
+    private const double ResampleProbability = 0.25;
 
     public Proposal Next(SearchSpace space, SearchResults results, Draws draws)
     {
@@ -31,9 +31,9 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
         var coordinates = new double[space.Dimensions.Count];
         for (var j = 0; j < coordinates.Length; j++)
         {
-            var (isAnew, draw) = (draws.Uniform(number++) < Anew, draws.Uniform(number++));
+            var (resample, draw) = (draws.Uniform(number++) < ResampleProbability, draws.Uniform(number++));
             coordinates[j] =
-                isAnew || !chosen.Point.Uses(j) ? space.Dimensions[j].CoordinateFrom(draw)
+                resample || !chosen.Point.Uses(j) ? space.Dimensions[j].CoordinateFrom(draw)
                 : space.Dimensions[j].Categories > 0 ? chosen.Point.Coordinates[j]
                 : Math.Clamp(chosen.Point.Coordinates[j] + (draw < 0.5 ? -Move : Move), 0, 1);
         }
@@ -48,11 +48,11 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     }
 
     /// <summary>Compares a member with the others at every comparison step that it has reached since the last call.</summary>
-    public StoppingDecision Judge(Curves curves, Curve trial)
+    public StoppingDecision Decide(Curves curves, Curve trial)
     {
         if (trial.Rung is not { } last)
         {
-            return JudgeAlone(curves, trial);
+            return DecideLegacy(curves, trial);
         }
 
         var slice = Slice(curves);
@@ -77,7 +77,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     private static StoppingDecision Compare(Curves curves, Curve trial, int step)
     {
         var members = curves.Trials.Where(other => !other.IsManual).ToList();
-        var compared = members.Where(other => TakesPart(other, step)).ToList();
+        var compared = members.Where(other => Participates(other, step)).ToList();
         var missing = members.Count(other => !other.IsEnded && other.Rung < step && !compared.Contains(other));
         if (missing > 0)
         {
@@ -113,7 +113,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     /// <summary>
     /// Returns true if a member trained up to a step. False if the member ended earlier, or started from a checkpoint after this step.
     /// </summary>
-    private static bool TakesPart(Curve member, int step) =>
+    private static bool Participates(Curve member, int step) =>
         member.Values.Count > 0
         && member.Values[0].Step <= step
         && member.ScoreAt(step) is not null
@@ -123,7 +123,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     /// Decides like releases before 0.4, so that their sweeps can be replayed. In those releases, members didn't wait for each other, and
     /// their newest values were compared.
     /// </summary>
-    private static StoppingDecision JudgeAlone(Curves curves, Curve trial)
+    private static StoppingDecision DecideLegacy(Curves curves, Curve trial)
     {
         var step = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step;
         if (step == 0 || step >= trial.Steps || step % Slice(curves) != 0)

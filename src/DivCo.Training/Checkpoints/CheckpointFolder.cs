@@ -23,7 +23,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     public string Root { get; } = Path.GetFullPath(root);
 
     /// <summary>Returns the names of the checkpoints, sorted by step, then epoch. Doesn't verify them.</summary>
-    public IReadOnlyList<string> Names() =>
+    public IReadOnlyList<string> ListNames() =>
         !Directory.Exists(Root)
             ? []
             :
@@ -227,7 +227,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     public IReadOnlyList<WrittenCheckpoint> FindIntact(string trialHash)
     {
         List<WrittenCheckpoint> whole = [];
-        foreach (string name in Names())
+        foreach (string name in ListNames())
         {
             try
             {

@@ -78,7 +78,7 @@ public sealed class CheckpointWriter : IDisposable
 
         if (!taken)
         {
-            throw new TimeoutException(Overdue($"take the checkpoint of step {step}", timeout));
+            throw new TimeoutException(DescribeTimeout($"take the checkpoint of step {step}", timeout));
         }
     }
 
@@ -96,7 +96,7 @@ public sealed class CheckpointWriter : IDisposable
         ThrowFailure();
         if (!done)
         {
-            throw new TimeoutException(Overdue("write the queued checkpoints", timeout));
+            throw new TimeoutException(DescribeTimeout("write the queued checkpoints", timeout));
         }
     }
 
@@ -113,15 +113,15 @@ public sealed class CheckpointWriter : IDisposable
 
     private void Run()
     {
-        Guarded(_folder.RemoveUnfinished);
+        RunGuarded(_folder.RemoveUnfinished);
         foreach (Func<CheckpointFolder, WrittenCheckpoint> write in _queue.GetConsumingEnumerable())
         {
-            Guarded(() => _written(write(_folder)));
+            RunGuarded(() => _written(write(_folder)));
             Count(-1);
         }
     }
 
-    private void Guarded(Action action)
+    private void RunGuarded(Action action)
     {
         try
         {
@@ -165,6 +165,6 @@ public sealed class CheckpointWriter : IDisposable
         failure?.Throw();
     }
 
-    private string Overdue(string what, TimeSpan timeout) =>
+    private string DescribeTimeout(string what, TimeSpan timeout) =>
         $"the checkpoint writer of {_folder.Root} did not {what} within {timeout.TotalSeconds:0.#} s: the file system is too slow or does not respond";
 }

@@ -47,7 +47,7 @@ internal static class ExternalSafetensorsHeader
         {
             entries =
             [
-                .. Entries(JsonSerializer.Deserialize<JsonElement>(header, JsonSerializerOptions.Strict))
+                .. ReadEntries(JsonSerializer.Deserialize<JsonElement>(header, JsonSerializerOptions.Strict))
                     .OrderBy(entry => entry.Begin)
                     .ThenBy(entry => entry.End),
             ];
@@ -73,7 +73,7 @@ internal static class ExternalSafetensorsHeader
             : throw new InvalidDataException($"header describes {offset} bytes of data, but {dataBytes} follow it");
     }
 
-    private static IEnumerable<Entry> Entries(JsonElement header)
+    private static IEnumerable<Entry> ReadEntries(JsonElement header)
     {
         foreach (var member in header.EnumerateObject())
         {
@@ -86,14 +86,14 @@ internal static class ExternalSafetensorsHeader
             }
             else
             {
-                yield return Tensor(member.Name, member.Value);
+                yield return ReadEntry(member.Name, member.Value);
             }
         }
     }
 
-    private static Entry Tensor(string name, JsonElement json)
+    private static Entry ReadEntry(string name, JsonElement json)
     {
-        if (SafetensorsHeader.NameFault(name) is { } fault)
+        if (SafetensorsHeader.FindNameError(name) is { } fault)
         {
             throw new InvalidDataException($"tensor name \"{name}\" {fault}");
         }
@@ -107,14 +107,14 @@ internal static class ExternalSafetensorsHeader
         }
 
         var dtype = json.GetProperty("dtype").GetString() ?? "null";
-        var shape = Numbers(json.GetProperty("shape"));
+        var shape = ReadNumbers(json.GetProperty("shape"));
         var bytes = _bytesOf.TryGetValue(dtype, out var size)
             ? size
             : throw new InvalidDataException($"tensor {name} has the unknown dtype {dtype}");
         var length = SafetensorsHeader.LengthOf(shape)
             ?? throw new InvalidDataException($"tensor {name} has the impossible shape [{string.Join(',', shape)}]");
         return
-            Numbers(json.GetProperty("data_offsets")) is [>= 0 and var begin, var end]
+            ReadNumbers(json.GetProperty("data_offsets")) is [>= 0 and var begin, var end]
             && end - begin == (long)length * bytes
             ? new Entry(name, dtype, shape, begin, end)
             : throw new InvalidDataException(
@@ -122,5 +122,6 @@ internal static class ExternalSafetensorsHeader
             );
     }
 
-    private static long[] Numbers(JsonElement array) => [.. array.EnumerateArray().Select(number => number.GetInt64())];
+    private static long[] ReadNumbers(JsonElement array) =>
+        [.. array.EnumerateArray().Select(number => number.GetInt64())];
 }

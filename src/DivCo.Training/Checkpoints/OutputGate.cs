@@ -13,7 +13,7 @@ public sealed class OutputGate
 
     private readonly Lock _lock = new();
     private readonly Dictionary<object, string> _obstacles = [];
-    private TaskCompletionSource _open = Opened();
+    private TaskCompletionSource _open = CreateCompletedSource();
     private int _closures;
 
     /// <summary>Output that can't be written, and the reason. Null while the gate is open.</summary>
@@ -143,7 +143,7 @@ public sealed class OutputGate
         }
     }
 
-    private static TaskCompletionSource Opened()
+    private static TaskCompletionSource CreateCompletedSource()
     {
         var source = new TaskCompletionSource();
         source.SetResult();

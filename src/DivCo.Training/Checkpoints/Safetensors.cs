@@ -85,7 +85,7 @@ public static class Safetensors
 
     private static void Check(TensorRecord tensor, string? before)
     {
-        if (SafetensorsHeader.NameFault(tensor.Name) is { } fault)
+        if (SafetensorsHeader.FindNameError(tensor.Name) is { } fault)
         {
             throw new ArgumentException($"tensor name \"{tensor.Name}\" {fault}", nameof(tensor));
         }

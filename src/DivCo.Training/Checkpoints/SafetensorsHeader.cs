@@ -86,7 +86,7 @@ internal static class SafetensorsHeader
     }
 
     /// <summary>Returns the reason why a tensor can't have this name. Null if it can. Valid names need no escaping in JSON.</summary>
-    public static string? NameFault(string name) =>
+    public static string? FindNameError(string name) =>
         name.Length is 0 or > MaxNameLength ? $"has {name.Length} characters; allowed: 1 to {MaxNameLength}"
         : name == "__metadata__" ? "is reserved by the format"
         : name.Any(c => c is < ' ' or > '~' or '"' or '\\')
@@ -117,7 +117,7 @@ internal static class SafetensorsHeader
             throw new InvalidDataException($"tensor {name} is null");
         }
 
-        if (NameFault(name) is { } fault)
+        if (FindNameError(name) is { } fault)
         {
             throw new InvalidDataException($"tensor name \"{name}\" {fault}");
         }

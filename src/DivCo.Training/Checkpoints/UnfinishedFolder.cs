@@ -91,7 +91,7 @@ internal sealed class UnfinishedFolder : IDisposable
     {
         try
         {
-            using var unheld = new FileStream(
+            using var lockFile = new FileStream(
                 path + LockSuffix,
                 FileMode.OpenOrCreate,
                 FileAccess.ReadWrite,

@@ -223,10 +223,10 @@ public static class DatasetKinds
 
     internal static TrainingConfigException Mismatch(string name, DatasetKind found, string task, DatasetKind needed) =>
         new(
-            $"trial.dataset.name: {name} holds {InWords(found)}, but task {task} trains on {InWords(needed)}; allowed: {string.Join(", ", NamesOf(needed))}."
+            $"trial.dataset.name: {name} holds {Describe(found)}, but task {task} trains on {Describe(needed)}; allowed: {string.Join(", ", NamesOf(needed))}."
         );
 
-    private static string InWords(DatasetKind kind) =>
+    private static string Describe(DatasetKind kind) =>
         kind switch
         {
             DatasetKind.ImagePairs => "pairs of images",

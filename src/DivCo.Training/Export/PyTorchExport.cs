@@ -64,12 +64,12 @@ public static class PyTorchExport
             ClassesOf(config, snapshot),
             classNames
         );
-        KeyValuePair<string, string>[] noted =
+        KeyValuePair<string, string>[] metadata =
         [
             new("task", facts.Task),
             new("class_names", JsonSerializer.Serialize(classNames ?? [])),
         ];
-        foreach (var (name, content) in OnnxExport.Create(config, snapshot, facts.Classes, noted))
+        foreach (var (name, content) in OnnxExport.Create(config, snapshot, facts.Classes, metadata))
         {
             File.WriteAllBytes(Path.Combine(folder, Added(name)), content);
         }

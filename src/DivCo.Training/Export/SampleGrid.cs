@@ -282,7 +282,7 @@ public static class Thumbnail
     /// <param name="png">A picture encoded by <see cref="SampleGrid"/>.</param>
     /// <returns>The thumbnail as WebP.</returns>
     /// <exception cref="InvalidDataException">The bytes aren't an image.</exception>
-    public static byte[] Of(byte[] png)
+    public static byte[] Create(byte[] png)
     {
         using var full = SKBitmap.Decode(png)
             ?? throw new InvalidDataException("the sample picture isn't a valid image");

@@ -78,19 +78,22 @@ internal sealed record AuditVerdict(string? Member, string Reason)
         // 2. There are two devices. One of them returned different results for the same input, so it's faulty. The other device returned the same
         // result each time.
         var byMember = votes.GroupBy(vote => vote.Member, vote => vote.Sha256).ToArray();
-        var fickle = byMember.Where(hashes => hashes.Distinct().Count() > 1).Select(hashes => hashes.Key).ToArray();
-        if (fickle is [var unsteady] && byMember.Length > 1)
+        var inconsistent = byMember
+            .Where(hashes => hashes.Distinct().Count() > 1)
+            .Select(hashes => hashes.Key)
+            .ToArray();
+        if (inconsistent is [var faulty] && byMember.Length > 1)
         {
             return new AuditVerdict(
-                unsteady,
-                $"{unsteady} returned different results for the same input, {byMember.Single(hashes => hashes.Key != unsteady).Key} didn't"
+                faulty,
+                $"{faulty} returned different results for the same input, {byMember.Single(hashes => hashes.Key != faulty).Key} didn't"
             );
         }
 
         // 3. The votes are inconclusive.
         return new AuditVerdict(
             null,
-            fickle.Length == 0 && byMember.Length == 2
+            inconsistent.Length == 0 && byMember.Length == 2
                 ? $"can't tell which device is faulty: {byMember[0].Key} and {byMember[1].Key} each repeat their own result; "
                     + "only a third worker could decide"
                 : $"can't tell which device is faulty: no majority among {votes.Count} results; devices of class \"{hardwareClass}\" are non-deterministic"
@@ -126,17 +129,18 @@ internal sealed class AuditSampler(ulong seed, double rate)
         PhiloxStream.ToUniform(_stream.Bits(Time(update), (uint)shard, ShardIndex, DrawElement)) < rate;
 
     /// <summary>Returns the random number with which <see cref="AuditPanel.Create"/> selects the auditor of a shard.</summary>
-    public ulong Turn(long update, int shard) => _stream.Bits(Time(update), (uint)shard, ShardIndex, TurnElement);
+    public ulong DrawAuditorSeed(long update, int shard) =>
+        _stream.Bits(Time(update), (uint)shard, ShardIndex, TurnElement);
 
     /// <summary>
     /// Returns the index of a random element in the tensor that is summed over shards. The audit checks the part of the sum that contains this
     /// element.
     /// </summary>
-    public int Element(long update, int length) =>
+    public int DrawElementIndex(long update, int length) =>
         (int)(PhiloxStream.ToUniform(_stream.Bits(Time(update), 0, SumIndex, DrawElement)) * length);
 
     /// <summary>Returns the random number with which <see cref="AuditPanel.Create"/> selects the auditor of the sums.</summary>
-    public ulong Turn(long update) => _stream.Bits(Time(update), 0, SumIndex, TurnElement);
+    public ulong DrawAuditorSeed(long update) => _stream.Bits(Time(update), 0, SumIndex, TurnElement);
 
     private static uint Time(long update) => checked((uint)update);
 }

@@ -25,12 +25,12 @@ internal sealed class DeviceSums(Communicator communicator, ShardGrid grid, Comp
 
     /// <summary>Sums a short vector over all shards. Each rank computes the whole sum.</summary>
     /// <param name="own">The sums of this rank's shards, by node of the binary tree.</param>
-    /// <param name="note">A flag that this rank sends to all others.</param>
+    /// <param name="flag">A flag that this rank sends to all others.</param>
     /// <returns>The sum, and the flag of rank 0.</returns>
-    public (Tensor Sum, bool Note) Add(Operation operation, IReadOnlyList<(TreeNode Node, Tensor? Sum)> own, bool note)
+    public (Tensor Sum, bool Flag) Add(Operation operation, IReadOnlyList<(TreeNode Node, Tensor? Sum)> own, bool flag)
     {
-        var parts = Swap(operation, own, note, (_, sum) => sum.detach());
-        return (Total(own, parts), communicator.Rank == 0 ? note : parts[0].Note);
+        var parts = Swap(operation, own, flag, (_, sum) => sum.detach());
+        return (Total(own, parts), communicator.Rank == 0 ? flag : parts[0].Flag);
     }
 
     /// <summary>Sums a long vector over all shards. Each rank computes a part of the sum and sends it to all others.</summary>
@@ -39,7 +39,7 @@ internal sealed class DeviceSums(Communicator communicator, ShardGrid grid, Comp
     /// <param name="length">Number of elements in the vector.</param>
     public Tensor AddInParts(Operation first, IReadOnlyList<(TreeNode Node, Tensor? Sum)> own, int length)
     {
-        var parts = Swap(first, own, note: false, Part);
+        var parts = Swap(first, own, flag: false, Part);
         var finished = Total(
             [.. own.Select(node => (node.Node, node.Sum is null ? null : Part(communicator.Rank, node.Sum)))],
             parts
@@ -91,22 +91,22 @@ internal sealed class DeviceSums(Communicator communicator, ShardGrid grid, Comp
         return rows;
     }
 
-    private IReadOnlyDictionary<int, Given> Swap(
+    private IReadOnlyDictionary<int, PeerSums> Swap(
         Operation operation,
         IReadOnlyList<(TreeNode Node, Tensor? Sum)> own,
-        bool note,
+        bool flag,
         Func<int, Tensor, Tensor> part
     ) =>
-        communicator.Swap(operation, _others, rank => new Given(
+        communicator.Swap(operation, _others, rank => new PeerSums(
             [
                 .. own.Select(node =>
                     (node.Node, node.Sum is null ? null : part(rank, node.Sum).DetachFromDisposeScope())
                 ),
             ],
-            note
+            flag
         ));
 
-    private Tensor Total(IReadOnlyList<(TreeNode Node, Tensor? Sum)> own, IReadOnlyDictionary<int, Given> others)
+    private Tensor Total(IReadOnlyList<(TreeNode Node, Tensor? Sum)> own, IReadOnlyDictionary<int, PeerSums> others)
     {
         using var _ = no_grad();
         var tree = new ReductionTree<Tensor>(Layers.Add);
@@ -125,7 +125,7 @@ internal sealed class DeviceSums(Communicator communicator, ShardGrid grid, Comp
     }
 
     /// <summary>The sums and the flag that one rank sends to another.</summary>
-    private sealed record Given(IReadOnlyList<(TreeNode Node, Tensor? Sum)> Nodes, bool Note);
+    private sealed record PeerSums(IReadOnlyList<(TreeNode Node, Tensor? Sum)> Nodes, bool Flag);
 }
 
 /// <summary>The route by which the ranks of an update combine their sums. All ranks use the same route.</summary>

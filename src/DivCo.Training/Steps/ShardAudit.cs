@@ -29,7 +29,7 @@ internal sealed class ShardAudit(
     private int _bucket;
 
     /// <summary>Returns the shards that are audited in an update.</summary>
-    public HashSet<int> Drawn(long number) =>
+    public HashSet<int> SelectShards(long number) =>
         [
             .. Enumerable
                 .Range(0, grid.Count)
@@ -67,10 +67,13 @@ internal sealed class ShardAudit(
                     $"shard {shard}",
                     shard,
                     null,
-                    Panel(ShardRanges.OwnerOf(grid.Count, communicator.Size, shard), draw.Turn(number, shard))
+                    CreatePanel(
+                        ShardRanges.OwnerOf(grid.Count, communicator.Size, shard),
+                        draw.DrawAuditorSeed(number, shard)
+                    )
                 )),
-            .. sums(draw.Element(number, length))
-                .Select(sum => new Subject(sum.Name, null, sum, Panel(sum.Owner, draw.Turn(number)))),
+            .. sums(draw.DrawElementIndex(number, length))
+                .Select(sum => new Subject(sum.Name, null, sum, CreatePanel(sum.Owner, draw.DrawAuditorSeed(number)))),
         ];
 
         // 1. For each audited shard or sum, collect two hashes: from the rank that computed it, and from the rank that computed it again.
@@ -94,8 +97,8 @@ internal sealed class ShardAudit(
         // 2. If the two hashes differ, let the tiebreakers compute this shard or sum once more. If several shards or sums have different hashes, only
         // the first one is decided.
         var subject = disputed.Key;
-        Claim[] judges = [.. subject.Panel.Tiebreakers.Select(rank => new Claim(subject, rank, true))];
-        AuditVote[] all = [.. disputed, .. Vote(number, judges, ownHashes, recompute)[subject]];
+        Claim[] tiebreakers = [.. subject.Panel.Tiebreakers.Select(rank => new Claim(subject, rank, true))];
+        AuditVote[] all = [.. disputed, .. Vote(number, tiebreakers, ownHashes, recompute)[subject]];
         var verdict = AuditVerdict.Decide(all, hardwareClass);
         throw new AuditException(
             number,
@@ -107,7 +110,7 @@ internal sealed class ShardAudit(
         );
     }
 
-    private AuditPanel Panel(int owner, ulong turn) => AuditPanel.Create(owner, communicator.Size, turn);
+    private AuditPanel CreatePanel(int owner, ulong turn) => AuditPanel.Create(owner, communicator.Size, turn);
 
     /// <summary>
     /// Computes the hashes that this rank must submit, and exchanges them with all ranks. Returns the votes for each audited shard or sum, in the

@@ -237,7 +237,7 @@ internal sealed class StatisticsReduction(
         }
         else if (route.Devices is { } devices)
         {
-            (_fromDevices, var stop) = devices.Add(operation, _tree.Nodes, note: _sum[^1] != 0);
+            (_fromDevices, var stop) = devices.Add(operation, _tree.Nodes, flag: _sum[^1] != 0);
             _sum[^1] = stop ? 1 : 0;
         }
     }

@@ -24,7 +24,7 @@ internal sealed class UpdateRunner
     private readonly ShardGrid _grid;
     private readonly int[] _own;
     private readonly int _contributors; // number of shards in the update, on all ranks
-    private readonly bool _isSpectator; // no shard of this rank is part of the update
+    private readonly bool _hasNoShards; // no shard of this rank is part of the update
     private readonly SumRoute _route;
     private readonly Action[] _ahead; // prepares later updates during an exchange
     private readonly Overlap _overlap = new();
@@ -50,7 +50,7 @@ internal sealed class UpdateRunner
         var range = ShardRanges.For(grid.Count, communicator.Size, communicator.Rank);
         _own = [.. Enumerable.Range(range.Start, range.Count)];
         _contributors = Enumerable.Range(0, grid.Count).Count(shard => update.Includes(grid, shard));
-        _isSpectator = !Array.Exists(_own, shard => update.Includes(grid, shard));
+        _hasNoShards = !Array.Exists(_own, shard => update.Includes(grid, shard));
 
         // With a single shard there is only one graph, so computing it again wouldn't save memory.
         var recompute = memory == ActivationMemory.OneShard && _own.Length > 1;
@@ -90,7 +90,7 @@ internal sealed class UpdateRunner
         using var scope = NewDisposeScope();
         _gradient.Clear();
         _rows.Clear();
-        var audited = _audit?.Drawn(number) ?? [];
+        var audited = _audit?.SelectShards(number) ?? [];
         var hashes = new Dictionary<int, byte[]>();
 
         // 1. Forward passes: compute each shard's statistics, and add up those of all shards.
@@ -98,9 +98,9 @@ internal sealed class UpdateRunner
             (Shard: shard, Output: _update.Includes(_grid, shard) ? _forwards.Compute(shard) : null)
         );
         _statistics.Gather(outputs.Select(own => (own.Shard, own.Output?.Statistics)), stop);
-        if (_isSpectator)
+        if (_hasNoShards)
         {
-            ExchangeAsSpectator(number);
+            ExchangeWithoutShards(number);
         }
         else
         {
@@ -112,7 +112,7 @@ internal sealed class UpdateRunner
 
         // 2. Backward passes: compute each shard's gradient, and add up those of all shards.
         var slices = new Dictionary<int, LossGradient>();
-        if (!_isSpectator)
+        if (!_hasNoShards)
         {
             var rows = _rows.Gather(
                 new Operation(number, RowsBucket),
@@ -180,7 +180,7 @@ internal sealed class UpdateRunner
     /// Takes part in an exchange of sums to which this rank's shards contribute nothing. The sums don't depend on this rank, so the rank prepares
     /// later updates at the same time.
     /// </summary>
-    private void ExchangeAsSpectator(long number)
+    private void ExchangeWithoutShards(long number)
     {
         Array.ForEach(_own, shard => _gradient.Push(shard, null));
         var copies = _gradient.CopyToHost();
@@ -222,7 +222,7 @@ internal sealed class UpdateRunner
 
         // A single rank never waits for an exchange. If GPUs exchange their sums directly, the exchange can't run on another thread, so the other
         // ranks would have to wait while this one does extra work.
-        var delaysOthers = _route.Devices is not null && !_isSpectator;
+        var delaysOthers = _route.Devices is not null && !_hasNoShards;
         if (ranks == 1 || delaysOthers)
         {
             return [];

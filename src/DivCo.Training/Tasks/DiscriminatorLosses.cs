@@ -20,10 +20,10 @@ internal static class DiscriminatorLosses
     )
     {
         long[] rows = [reals.shape[0], fakes.shape[0]];
-        Tensor[][] judged = [.. maps(cat([reals, fakes.detach()])).Select(map => map.split(rows))];
+        Tensor[][] logits = [.. maps(cat([reals, fakes.detach()])).Select(map => map.split(rows))];
         return (
-            MultiScaleLoss.Sum([.. judged.Select(map => map[0])], adversarial.Real),
-            MultiScaleLoss.Sum([.. judged.Select(map => map[1])], adversarial.Fake)
+            MultiScaleLoss.Sum([.. logits.Select(map => map[0])], adversarial.Real),
+            MultiScaleLoss.Sum([.. logits.Select(map => map[1])], adversarial.Fake)
         );
     }
 }

@@ -16,7 +16,7 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
 {
     private const int CoresForEach = 4,
         MostThreads = 8;
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<(int Step, object Name), Input> _inputs = [];
     private readonly Dictionary<object, DeviceCopy> _onDevice = [];
@@ -97,7 +97,7 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
 
         _onDevice.Clear();
-        if (Array.TrueForAll(_threads, thread => thread.Join(_patience)))
+        if (Array.TrueForAll(_threads, thread => thread.Join(_timeout)))
         {
             _ahead.Dispose();
         }

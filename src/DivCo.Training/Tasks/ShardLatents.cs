@@ -183,7 +183,7 @@ internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bo
     public Tensor SecondCodes(Tensor rows) => rows.narrow(0, Count - Samples, Samples);
 
     /// <summary>Selects the rows that discriminators see: the rows of the queries and then, if there are any, those of the second codes.</summary>
-    public Tensor Judged(Tensor rows)
+    public Tensor DiscriminatorRows(Tensor rows)
     {
         if (!HasSecondCodes)
         {

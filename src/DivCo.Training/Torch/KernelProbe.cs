@@ -35,7 +35,7 @@ public static class KernelProbe
             device.HardwareClass,
             devices,
             repetitions,
-            Compare(TrialKernels.Of(shape), device, devices, repetitions, cancel)
+            Compare(TrialKernels.Create(shape), device, devices, repetitions, cancel)
         );
     }
 

@@ -12,7 +12,7 @@ internal static class TrialKernels
     private const double Epsilon = 1e-5;
     private static readonly Scalar _slope = 0.2.ToScalar();
 
-    public static IReadOnlyList<ProbedKernel> Of(ProbeShape shape)
+    public static IReadOnlyList<ProbedKernel> Create(ProbeShape shape)
     {
         var kernels = new List<ProbedKernel>();
         var (size, inputs, outputs) = (shape.ImageSize, (long)shape.Channels, (long)shape.Width);

@@ -7,14 +7,14 @@ namespace DivCo.Cli.Tests.Connection;
 
 public sealed class SweepFollowerTests
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
     private readonly FakeTimeProvider _time = new();
 
     [Fact]
     public async Task The_time_limit_starts_at_the_first_failure_not_at_the_last_update()
     {
         await using var cluster = await CannedCluster.StartAsync();
-        await using var sweeps = new SweepFollower("demo", () => [cluster.Address], Credentials.None, _patience, _time)
+        await using var sweeps = new SweepFollower("demo", () => [cluster.Address], Credentials.None, _timeout, _time)
             .FollowAsync(TestContext.Current.CancellationToken)
             .GetAsyncEnumerator(TestContext.Current.CancellationToken);
         Assert.True(await sweeps.MoveNextAsync());
@@ -40,8 +40,8 @@ public sealed class SweepFollowerTests
     [Fact]
     public async Task It_gives_up_if_no_server_answers_within_the_time_limit()
     {
-        _time.AutoAdvanceAmount = _patience;
-        var follower = new SweepFollower("demo", () => [], Credentials.None, _patience, _time);
+        _time.AutoAdvanceAmount = _timeout;
+        var follower = new SweepFollower("demo", () => [], Credentials.None, _timeout, _time);
         var failure = await Assert.ThrowsAsync<CommandException>(async () =>
             await follower
                 .FollowAsync(TestContext.Current.CancellationToken)

@@ -21,7 +21,7 @@ public sealed class FittingTableTests
             new AnsiConsoleSettings { Out = new AnsiConsoleOutput(writer), Ansi = AnsiSupport.No }
         );
         console.Profile.Width = width;
-        console.Write(SweepTables.Progress(sweep, width, height: 30));
+        console.Write(SweepTables.RenderProgress(sweep, width, height: 30));
         var lines = writer.ToString().Split('\n');
         Assert.All(lines, line => Assert.InRange(line.Length, 0, width));
         Assert.Equal(5, lines.Count(line => line.Contains("120000/400000", StringComparison.Ordinal)));
@@ -38,7 +38,7 @@ public sealed class FittingTableTests
             new AnsiConsoleSettings { Out = new AnsiConsoleOutput(writer), Ansi = AnsiSupport.No }
         );
         console.Profile.Width = 100;
-        console.Write(SweepTables.Progress(sweep, 100, height: 24));
+        console.Write(SweepTables.RenderProgress(sweep, 100, height: 24));
         Assert.InRange(writer.ToString().Split('\n').Length, 1, 24);
         Assert.Contains(" 50 ", writer.ToString(), StringComparison.Ordinal);
         Assert.Contains("and 44 more trials", writer.ToString(), StringComparison.Ordinal);
@@ -116,7 +116,7 @@ public sealed class FittingTableTests
             new AnsiConsoleSettings { Out = new AnsiConsoleOutput(live), Ansi = AnsiSupport.No }
         );
         console.Profile.Width = 200;
-        console.Write(SweepTables.Progress(sweep, 200, height: 24));
+        console.Write(SweepTables.RenderProgress(sweep, 200, height: 24));
         new Terminal(summary, TextWriter.Null, live: false).WriteSummary(sweep);
 
         const string Text = "mode collapse at step 120: images of one class are nearly identical";

@@ -28,7 +28,7 @@ public sealed class VerifyPlanTests
     [Fact]
     public void Each_count_is_run_then_the_largest_is_killed_and_the_least_resumed_on_the_largest()
     {
-        var runs = VerifyPlan.Runs([2, 1, 3], kill: true, processes: 2, steps: 7);
+        var runs = VerifyPlan.PlanRuns([2, 1, 3], kill: true, processes: 2, steps: 7);
         Assert.Equal(["2", "1", "3", "3-killed", "1-to-3"], runs.Select(run => run.Name));
         Assert.Equal([false, false, false, true, false], runs.Select(run => run.Killed));
         Assert.Equal([false, false, false, false, true], runs.Select(run => run.Resumed));
@@ -43,7 +43,7 @@ public sealed class VerifyPlanTests
     [Fact]
     public void Settings_that_decide_the_weights_are_unchanged()
     {
-        foreach (var run in VerifyPlan.Runs([1, 3], kill: true, processes: 2, steps: 6))
+        foreach (var run in VerifyPlan.PlanRuns([1, 3], kill: true, processes: 2, steps: 6))
         {
             var planned = VerifyPlan.SpecFor(Spec, run);
             Assert.Equal(
@@ -65,8 +65,8 @@ public sealed class VerifyPlanTests
     [Fact]
     public void All_errors_are_reported_together()
     {
-        Assert.Empty(VerifyPlan.Errors(Spec, [1, 2, 3], kill: true, processes: 2, steps: 3));
-        var errors = VerifyPlan.Errors(Spec, [5, 6], kill: true, processes: 1, steps: 2);
+        Assert.Empty(VerifyPlan.FindErrors(Spec, [1, 2, 3], kill: true, processes: 2, steps: 3));
+        var errors = VerifyPlan.FindErrors(Spec, [5, 6], kill: true, processes: 1, steps: 2);
         Assert.Equal(4, errors.Count);
         Assert.StartsWith(
             "--workers 5: resources.workers: 5 workers share only 4 shards",
@@ -82,7 +82,7 @@ public sealed class VerifyPlanTests
         Assert.StartsWith("--kill: needs at least 2 processes", errors[3], StringComparison.Ordinal);
         Assert.StartsWith(
             "--kill: needs a run with 2 workers",
-            Assert.Single(VerifyPlan.Errors(Spec, [1], kill: true, processes: 2, steps: 3)),
+            Assert.Single(VerifyPlan.FindErrors(Spec, [1], kill: true, processes: 2, steps: 3)),
             StringComparison.Ordinal
         );
     }
@@ -119,5 +119,5 @@ public sealed class VerifyPlanTests
     }
 
     private static VerifiedRun Run(int step, string weights, string state) =>
-        new(VerifyPlan.Runs([1], false, 1, 6)[0], step, weights, state, 1);
+        new(VerifyPlan.PlanRuns([1], false, 1, 6)[0], step, weights, state, 1);
 }

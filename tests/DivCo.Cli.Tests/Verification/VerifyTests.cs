@@ -241,11 +241,11 @@ public sealed class VerifyTests : IAsyncLifetime
         var servers = Lines("arguments");
         if (
             _kills
-            && servers.LastOrDefault(arguments => After(arguments, "--kill") is not null) is { } doomed
-            && servers.Count(arguments => After(arguments, "--ready-file") == After(doomed, "--ready-file")) == 1
+            && servers.LastOrDefault(arguments => After(arguments, "--kill") is not null) is { } toKill
+            && servers.Count(arguments => After(arguments, "--ready-file") == After(toKill, "--ready-file")) == 1
         )
         {
-            Kill(doomed);
+            Kill(toKill);
             return CannedCluster.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1);
         }
 

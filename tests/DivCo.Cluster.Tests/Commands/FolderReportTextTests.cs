@@ -12,7 +12,7 @@ public sealed class FolderReportTextTests
     [InlineData("discs: 24, squares: 24", null)]
     public void Classes_with_few_images_are_named(string classes, string? warning)
     {
-        var warnings = FolderReportText.Warnings(Report(classes));
+        var warnings = FolderReportText.FindWarnings(Report(classes));
         Assert.Equal(warning is null ? 0 : 1, warnings.Count);
         Assert.All(warnings, one => Assert.StartsWith($"{warning}: generated images", one, StringComparison.Ordinal));
     }
@@ -20,7 +20,7 @@ public sealed class FolderReportTextTests
     [Fact]
     public void Files_that_hold_one_image_instead_of_two_are_suspicious()
     {
-        var warnings = FolderReportText.Warnings(Report("train: 30") with { Narrow = 30 });
+        var warnings = FolderReportText.FindWarnings(Report("train: 30") with { Narrow = 30 });
         Assert.StartsWith("30 files are not wider than high", Assert.Single(warnings), StringComparison.Ordinal);
     }
 

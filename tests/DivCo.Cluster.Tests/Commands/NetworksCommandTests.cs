@@ -30,7 +30,7 @@ public sealed class NetworksCommandTests
         Assert.Equal(
             [("a.pt2", 10, 0.1), ("b.pt2", 10, 0.1), ("a.pt2", 100, 0.1)],
             NetworksCommand
-                .Trials(SweepDefaults.Apply(sweep))
+                .SelectTrials(SweepDefaults.Apply(sweep))
                 .Select(trial => (trial.Model.Generator, trial.Model.LatentDim, trial.Tau))
         );
     }

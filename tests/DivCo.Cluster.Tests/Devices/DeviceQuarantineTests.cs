@@ -26,13 +26,20 @@ public sealed class DeviceQuarantineTests
         var state = DeviceQuarantine.Add(_leased, _verdict);
         Assert.Equal(["a/cpu0", "b/cpu0"], state.Leases["t/0"].Devices.Select(device => device.Id));
         Assert.True(state.Leases["t/0"].IsShort);
-        Assert.Equal(["a/cpu0", "b/cpu0"], DeviceQuarantine.Usable(state, _devices).Select(device => device.Id));
+        Assert.Equal(["a/cpu0", "b/cpu0"], DeviceQuarantine.FilterUsable(state, _devices).Select(device => device.Id));
 
-        var decision = LeaseGrowth.Decide(state, DeviceQuarantine.Usable(state, _devices), [], "t/0", 1, 3);
+        var decision = LeaseGrowth.Decide(state, DeviceQuarantine.FilterUsable(state, _devices), [], "t/0", 1, 3);
         Assert.Equal((2, false), (decision.Lease!.Devices.Count, decision.Yield));
         Assert.Contains("waiting for 1 more device; 0 of 2 are free; a/cpu1 in quarantine", decision.Reason);
 
-        var other = DeviceLeases.Decide(state, DeviceQuarantine.Usable(state, _devices), [new("t/1", 3)], "t/1", 3, 3);
+        var other = DeviceLeases.Decide(
+            state,
+            DeviceQuarantine.FilterUsable(state, _devices),
+            [new("t/1", 3)],
+            "t/1",
+            3,
+            3
+        );
         Assert.Null(other.Lease);
         Assert.Contains("the cluster has 2; not in use: a/cpu1 in quarantine", other.Reason);
     }
@@ -43,9 +50,12 @@ public sealed class DeviceQuarantineTests
     {
         var state = DeviceQuarantine.Add(new DevicePoolState(), _verdict with { DeviceId = "pod-1/gpu-5c8f1a2b" });
         Device[] devices = [.. _devices, Of("pod-2", 0) with { Id = "pod-2/gpu-5c8f1a2b" }];
-        Assert.Equal(_devices, DeviceQuarantine.Usable(state, devices));
+        Assert.Equal(_devices, DeviceQuarantine.FilterUsable(state, devices));
         Assert.NotNull(DeviceUse.List(state, devices)[^1].Quarantine);
-        Assert.Equal(devices, DeviceQuarantine.Usable(DeviceQuarantine.Clear(state, "pod-2/gpu-5c8f1a2b"), devices));
+        Assert.Equal(
+            devices,
+            DeviceQuarantine.FilterUsable(DeviceQuarantine.Clear(state, "pod-2/gpu-5c8f1a2b"), devices)
+        );
     }
 
     [Fact]
@@ -71,7 +81,7 @@ public sealed class DeviceQuarantineTests
 
         Assert.Same(state, DeviceQuarantine.Clear(state, "a/cpu0"));
         var cleared = DeviceQuarantine.Clear(state, "a/cpu1");
-        Assert.Equal(3, DeviceQuarantine.Usable(cleared, _devices).Count);
+        Assert.Equal(3, DeviceQuarantine.FilterUsable(cleared, _devices).Count);
     }
 
     [Fact]

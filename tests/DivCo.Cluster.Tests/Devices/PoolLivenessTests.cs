@@ -6,63 +6,63 @@ namespace DivCo.Cluster.Tests.Devices;
 public sealed class PoolLivenessTests
 {
     private readonly FakeTimeProvider _time = new();
-    private readonly PoolLiveness _heard;
+    private readonly PoolLiveness _liveness;
 
-    public PoolLivenessTests() => _heard = new PoolLiveness(TimeSpan.FromSeconds(10), _time);
+    public PoolLivenessTests() => _liveness = new PoolLiveness(TimeSpan.FromSeconds(10), _time);
 
     [Fact]
     public void A_silent_silo_is_forgotten_and_one_that_repeats_itself_is_not()
     {
-        _heard.Announce("a", [Of("a")]);
-        _heard.Announce("b", [Of("b")]);
+        _liveness.Announce("a", [Of("a")]);
+        _liveness.Announce("b", [Of("b")]);
         _time.Advance(TimeSpan.FromSeconds(6));
-        _heard.Announce("b", [Of("b")]);
+        _liveness.Announce("b", [Of("b")]);
         _time.Advance(TimeSpan.FromSeconds(6));
-        Assert.Equal(["a"], _heard.RemoveSilent());
-        Assert.Equal(["b/cpu0"], _heard.Devices.Select(device => device.Id));
+        Assert.Equal(["a"], _liveness.RemoveSilent());
+        Assert.Equal(["b/cpu0"], _liveness.Devices.Select(device => device.Id));
     }
 
     [Fact]
     public void A_trial_that_asks_again_keeps_its_place_in_the_queue_and_a_silent_one_loses_it()
     {
-        _heard.Enqueue(new WaitingTrial("t/0", 4));
-        _heard.Enqueue(new WaitingTrial("t/1", 1));
-        _heard.Enqueue(new WaitingTrial("t/2", 1));
+        _liveness.Enqueue(new WaitingTrial("t/0", 4));
+        _liveness.Enqueue(new WaitingTrial("t/1", 1));
+        _liveness.Enqueue(new WaitingTrial("t/2", 1));
         _time.Advance(TimeSpan.FromSeconds(6));
-        _heard.Enqueue(new WaitingTrial("t/2", 2));
-        _heard.Enqueue(new WaitingTrial("t/0", 3));
+        _liveness.Enqueue(new WaitingTrial("t/2", 2));
+        _liveness.Enqueue(new WaitingTrial("t/0", 3));
         _time.Advance(TimeSpan.FromSeconds(6));
-        _heard.RemoveSilent();
-        Assert.Equal([new WaitingTrial("t/0", 3), new WaitingTrial("t/2", 2)], _heard.Waiting);
-        Assert.Equal(TimeSpan.FromSeconds(12), _heard.WaitOf("t/0"));
+        _liveness.RemoveSilent();
+        Assert.Equal([new WaitingTrial("t/0", 3), new WaitingTrial("t/2", 2)], _liveness.Waiting);
+        Assert.Equal(TimeSpan.FromSeconds(12), _liveness.WaitOf("t/0"));
     }
 
     [Fact]
     public void Trials_of_a_higher_priority_are_served_first_and_one_that_gets_it_later_too()
     {
-        _heard.Enqueue(new WaitingTrial("low/0", 1));
-        _heard.Enqueue(new WaitingTrial("low/1", 1));
-        _heard.Enqueue(new WaitingTrial("high/0", 1, Priority: 10));
-        Assert.Equal(["high/0", "low/0", "low/1"], _heard.Waiting.Select(waiter => waiter.TrialId));
-        var decision = DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _heard.Waiting, "low/0", 1, 1);
+        _liveness.Enqueue(new WaitingTrial("low/0", 1));
+        _liveness.Enqueue(new WaitingTrial("low/1", 1));
+        _liveness.Enqueue(new WaitingTrial("high/0", 1, Priority: 10));
+        Assert.Equal(["high/0", "low/0", "low/1"], _liveness.Waiting.Select(waiter => waiter.TrialId));
+        var decision = DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _liveness.Waiting, "low/0", 1, 1);
         Assert.Equal(
             "waiting for a free device; high/0 comes first, because it has a higher priority",
             decision.Reason
         );
-        _heard.Enqueue(new WaitingTrial("low/1", 1, Priority: 20));
-        Assert.NotNull(DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _heard.Waiting, "low/1", 1, 1).Lease);
+        _liveness.Enqueue(new WaitingTrial("low/1", 1, Priority: 20));
+        Assert.NotNull(DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _liveness.Waiting, "low/1", 1, 1).Lease);
     }
 
     /// <summary>Without this rule, a trial that lost its only device for a few seconds would wait behind all trials of a large sweep.</summary>
     [Fact]
     public void An_interrupted_trial_is_served_before_those_of_its_priority_that_have_not_begun()
     {
-        _heard.Enqueue(new WaitingTrial("new/0", 1));
-        _heard.Enqueue(new WaitingTrial("high/0", 1, Priority: 10));
-        _heard.Enqueue(new WaitingTrial("old/0", 1) { WasInterrupted = true });
-        _heard.Enqueue(new WaitingTrial("old/1", 1) { WasInterrupted = true });
-        Assert.Equal(["high/0", "old/0", "old/1", "new/0"], _heard.Waiting.Select(waiter => waiter.TrialId));
-        _heard.Dequeue("high/0");
+        _liveness.Enqueue(new WaitingTrial("new/0", 1));
+        _liveness.Enqueue(new WaitingTrial("high/0", 1, Priority: 10));
+        _liveness.Enqueue(new WaitingTrial("old/0", 1) { WasInterrupted = true });
+        _liveness.Enqueue(new WaitingTrial("old/1", 1) { WasInterrupted = true });
+        Assert.Equal(["high/0", "old/0", "old/1", "new/0"], _liveness.Waiting.Select(waiter => waiter.TrialId));
+        _liveness.Dequeue("high/0");
         Assert.Equal(
             "waiting for a free device; old/0 comes first, because it was interrupted",
             Decide("new/0").Reason
@@ -74,82 +74,82 @@ public sealed class PoolLivenessTests
         Assert.NotNull(Decide("old/0").Lease);
 
         LeaseDecision Decide(string trial) =>
-            DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _heard.Waiting, trial, 1, 1);
+            DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _liveness.Waiting, trial, 1, 1);
     }
 
     [Fact]
     public void A_lease_is_overdue_unless_it_is_renewed_and_a_pool_that_moved_gives_it_a_full_period()
     {
         var (first, second) = (new Lease("t/0", 1, [Of("a")]), new Lease("t/1", 2, [Of("b")]));
-        _heard.Restore([first, second], new Dictionary<string, string>());
-        Assert.Equal(["a/cpu0", "b/cpu0"], _heard.Devices.Select(device => device.Id));
+        _liveness.Restore([first, second], new Dictionary<string, string>());
+        Assert.Equal(["a/cpu0", "b/cpu0"], _liveness.Devices.Select(device => device.Id));
         _time.Advance(TimeSpan.FromSeconds(10));
-        Assert.False(_heard.IsOverdue(first));
-        _heard.Renew("t/0");
+        Assert.False(_liveness.IsOverdue(first));
+        _liveness.Renew("t/0");
 
         // A late call removes a trial from the queue, but doesn't take away its lease.
-        _heard.Dequeue("t/0");
+        _liveness.Dequeue("t/0");
         _time.Advance(TimeSpan.FromSeconds(1));
-        Assert.False(_heard.IsOverdue(first));
-        Assert.True(_heard.IsOverdue(second));
+        Assert.False(_liveness.IsOverdue(first));
+        Assert.True(_liveness.IsOverdue(second));
     }
 
     [Fact]
     public void A_silo_that_vanishes_is_missing_until_it_is_back_and_one_that_shuts_down_is_not()
     {
-        _heard.Announce("a", [Of("a")]);
-        _heard.Announce("b", [Of("b")]);
-        _heard.Announce("control", []);
-        _heard.Withdraw("b");
+        _liveness.Announce("a", [Of("a")]);
+        _liveness.Announce("b", [Of("b")]);
+        _liveness.Announce("control", []);
+        _liveness.Withdraw("b");
         _time.Advance(TimeSpan.FromSeconds(11));
-        Assert.Equal(["a", "control"], _heard.RemoveSilent().Order());
-        Assert.Equal(["a"], _heard.MissingSilos);
+        Assert.Equal(["a", "control"], _liveness.RemoveSilent().Order());
+        Assert.Equal(["a"], _liveness.MissingSilos);
 
-        _heard.Announce("a", [Of("a")]);
-        Assert.Empty(_heard.MissingSilos);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Announce("a", [Of("a")]);
+        Assert.Empty(_liveness.MissingSilos);
+        Assert.Empty(_liveness.LostDevices);
     }
 
     [Fact]
     public void A_device_is_lost_if_its_silo_crashes_and_returns_without_it()
     {
-        _heard.Announce("a", [Of("a"), Of("a", 1)]);
-        _heard.Announce("a", [Of("a")]);
-        Assert.Equal(["a/cpu1"], _heard.LostDevices);
-        _heard.Announce("a", [Of("a"), Of("a", 1)]);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
+        _liveness.Announce("a", [Of("a")]);
+        Assert.Equal(["a/cpu1"], _liveness.LostDevices);
+        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
+        Assert.Empty(_liveness.LostDevices);
 
         // An operator restarts the silo with fewer devices on purpose, so the missing device doesn't count as lost.
-        _heard.Withdraw("a");
-        _heard.Announce("a", [Of("a")]);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Withdraw("a");
+        _liveness.Announce("a", [Of("a")]);
+        Assert.Empty(_liveness.LostDevices);
     }
 
     [Fact]
     public void A_pod_that_moves_to_a_node_with_other_GPUs_has_lost_only_those_that_it_has_fewer()
     {
-        _heard.Announce("a", [Of("a"), Of("a", 1)]);
-        _heard.Announce("b", [Of("b")]);
-        _heard.Announce("a", [Of("a", 2), Of("a", 3)]);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
+        _liveness.Announce("b", [Of("b")]);
+        _liveness.Announce("a", [Of("a", 2), Of("a", 3)]);
+        Assert.Empty(_liveness.LostDevices);
 
-        _heard.Announce("a", [Of("a", 4)]);
-        Assert.Single(_heard.LostDevices);
-        _heard.Announce("a", [Of("a", 4)]);
-        Assert.Single(_heard.LostDevices);
-        _heard.Announce("a", [Of("a", 4), Of("a", 5)]);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Announce("a", [Of("a", 4)]);
+        Assert.Single(_liveness.LostDevices);
+        _liveness.Announce("a", [Of("a", 4)]);
+        Assert.Single(_liveness.LostDevices);
+        _liveness.Announce("a", [Of("a", 4), Of("a", 5)]);
+        Assert.Empty(_liveness.LostDevices);
     }
 
     [Fact]
     public void A_pool_that_moved_reports_silos_and_devices_that_do_not_return()
     {
-        _heard.Announce("a", [Of("a"), Of("a", 1)]);
-        _heard.Announce("b", [Of("b")]);
-        _heard.Announce("c", [Of("c")]);
+        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
+        _liveness.Announce("b", [Of("b")]);
+        _liveness.Announce("c", [Of("c")]);
 
         var moved = new PoolLiveness(TimeSpan.FromSeconds(10), _time);
-        moved.Restore([new Lease("t/0", 1, [Of("a")])], _heard.Expected);
+        moved.Restore([new Lease("t/0", 1, [Of("a")])], _liveness.Expected);
         Assert.Empty(moved.MissingSilos);
         Assert.Empty(moved.LostDevices);
         moved.Announce("a", [Of("a")]);
@@ -171,14 +171,14 @@ public sealed class PoolLivenessTests
     [Fact]
     public void Nobody_expects_a_silo_or_device_any_more_after_a_day()
     {
-        _heard.Announce("a", [Of("a"), Of("a", 1)]);
-        _heard.Announce("b", [Of("b")]);
+        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
+        _liveness.Announce("b", [Of("b")]);
         _time.Advance(TimeSpan.FromHours(25));
-        _heard.Announce("a", [Of("a")]);
-        Assert.Equal(["a/cpu1"], _heard.LostDevices);
-        Assert.Equal(["b"], _heard.RemoveSilent());
-        Assert.Empty(_heard.MissingSilos);
-        Assert.Empty(_heard.LostDevices);
+        _liveness.Announce("a", [Of("a")]);
+        Assert.Equal(["a/cpu1"], _liveness.LostDevices);
+        Assert.Equal(["b"], _liveness.RemoveSilent());
+        Assert.Empty(_liveness.MissingSilos);
+        Assert.Empty(_liveness.LostDevices);
     }
 
     private static Device Of(string silo, int number = 0) =>

@@ -17,7 +17,7 @@ public sealed class OtherToolsTests : IDisposable
 {
     private const int Trials = 12;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
     private readonly TemporaryFolder _folder = new();
 
     [Fact]
@@ -155,7 +155,7 @@ public sealed class OtherToolsTests : IDisposable
         try
         {
             using var process = Process.Start(start)!;
-            using var deadline = new CancellationTokenSource(_patience);
+            using var deadline = new CancellationTokenSource(_timeout);
             var errors = process.StandardError.ReadToEndAsync(deadline.Token);
             var output = await process.StandardOutput.ReadToEndAsync(deadline.Token);
             await process.WaitForExitAsync(deadline.Token);

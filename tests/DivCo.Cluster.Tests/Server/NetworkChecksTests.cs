@@ -10,11 +10,11 @@ public sealed class NetworkChecksTests
         var cancellation = TestContext.Current.CancellationToken;
         var first = new TaskCompletionSource<int>();
         var running = NetworkChecks.Run(() => first.Task, cancellation);
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var begun = 0;
         var waiting = NetworkChecks.Run(() => Task.FromResult(++begun), cancellation);
-        var impatient = NetworkChecks.Run(() => Task.FromResult(++begun), patience.Token);
-        await patience.CancelAsync();
+        var impatient = NetworkChecks.Run(() => Task.FromResult(++begun), timeout.Token);
+        await timeout.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => impatient);
         Assert.Equal(0, begun);
 

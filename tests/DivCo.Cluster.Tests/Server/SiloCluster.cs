@@ -8,7 +8,7 @@ using Orleans.Configuration;
 namespace DivCo.Cluster.Tests.Server;
 
 /// <summary>Silo processes that share one storage, and an Orleans client of their cluster. The default storage is a temporary folder.</summary>
-internal sealed class SiloCluster(RecordsPlace? storage = null, string? certificates = null) : IAsyncDisposable
+internal sealed class SiloCluster(StorageLocation? storage = null, string? certificates = null) : IAsyncDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
     private readonly TemporaryFolder _folder = new();
@@ -17,7 +17,7 @@ internal sealed class SiloCluster(RecordsPlace? storage = null, string? certific
 
     public string DataFolder => _folder.Path;
 
-    private RecordsPlace Storage => storage ?? new RecordsPlace(_folder.Path);
+    private StorageLocation Storage => storage ?? new StorageLocation(_folder.Path);
 
     public IGrainFactory Grains => _client!.Services.GetRequiredService<IClusterClient>();
 
@@ -49,8 +49,8 @@ internal sealed class SiloCluster(RecordsPlace? storage = null, string? certific
     public Task Connect() => Connect(certificates);
 
     /// <param name="identity">Folder with the client's certificates. Null for a client without TLS.</param>
-    /// <param name="patience">Cancels the attempt. A refused client would retry for minutes.</param>
-    public async Task Connect(string? identity, CancellationToken patience = default)
+    /// <param name="timeout">Cancels the attempt. A refused client would retry for minutes.</param>
+    public async Task Connect(string? identity, CancellationToken timeout = default)
     {
         await Disconnect();
         var builder = Host.CreateApplicationBuilder();
@@ -67,7 +67,7 @@ internal sealed class SiloCluster(RecordsPlace? storage = null, string? certific
             }
         });
         _client = builder.Build();
-        await _client.StartAsync(patience).WaitAsync(patience);
+        await _client.StartAsync(timeout).WaitAsync(timeout);
     }
 
     /// <summary>Repeats a call until it returns the expected answer. Calls to a silo that just died may fail.</summary>

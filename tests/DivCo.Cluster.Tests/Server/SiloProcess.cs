@@ -21,7 +21,7 @@ internal static class SiloProcess
     public static async Task<int> Run(string[] arguments)
     {
         using var host = Build(
-            new RecordsPlace(arguments[0]),
+            new StorageLocation(arguments[0]),
             arguments is [_, _, _, _, _, { } folder] ? TestCertificates.Load(folder) : null,
             new ClusteringOptions
             {
@@ -39,7 +39,7 @@ internal static class SiloProcess
         return 0;
     }
 
-    private static IHost Build(RecordsPlace storage, ServerCertificates? certificates, ClusteringOptions clustering)
+    private static IHost Build(StorageLocation storage, ServerCertificates? certificates, ClusteringOptions clustering)
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Logging.ClearProviders().AddSimpleConsole(console => console.SingleLine = true);

@@ -11,7 +11,7 @@ namespace DivCo.Cluster.Tests.Simulation;
 /// <param name="mustNotWaitForData">True if the other trials must end even while trial 0 hangs because it can't read its data.</param>
 internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool mustNotWaitForData, Mistake mistake)
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(15);
 
     private readonly HashSet<(int Trial, string Name)> _finished = [];
     private DateTimeOffset? _unseenSince;
@@ -19,7 +19,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
     private long _seen;
 
     /// <returns>A description of the violated invariant. Null if all hold.</returns>
-    public string? Violation(SimulatedSweep? sweep)
+    public string? FindViolation(SimulatedSweep? sweep)
     {
         Watch(sweep);
         _finished.UnionWith(
@@ -27,7 +27,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
                 .Where(trial => trial.Phase.HasEnded())
                 .SelectMany(trial => trial.Checkpoints.Select(entry => (trial.Index, entry.Name)))
         );
-        if (cluster.Now - _unseenSince > _patience)
+        if (cluster.Now - _unseenSince > _timeout)
         {
             return $"watchers are shown '{_shown}', and the sweep is '{sweep?.Shown}'";
         }
@@ -54,7 +54,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
     public void Forget() => _finished.Clear();
 
     /// <summary>Describes an error in the training of a trial that succeeded. Null if it trained correctly.</summary>
-    public static string? Incomplete(TrialRecord trial) =>
+    public static string? FindIncompleteTraining(TrialRecord trial) =>
         trial.Checkpoints.LastOrDefault() is { Step: SimulatedTraining.Steps } last
         && History.IsWhole(ulong.Parse(last.StateSha256, null), SimulatedTraining.Steps)
             ? null

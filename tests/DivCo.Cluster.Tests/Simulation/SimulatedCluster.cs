@@ -33,24 +33,28 @@ internal sealed class SimulatedCluster
     private readonly Resources _resources;
     private readonly int _losesRecords,
         _stops;
-    private readonly Action<string>? _tell;
+    private readonly Action<string>? _log;
     private readonly bool _isWatched,
-        _goesOn;
+        _shouldContinue;
     private SimulatedSweep? _sweep;
     private bool _reminds;
     private int _ticks;
 
-    /// <param name="tell">Receives a log of the events, line by line. Null for no log.</param>
-    public SimulatedCluster(int seed, Mistake mistake, Action<string>? tell = null)
+    /// <param name="log">Receives a log of the events, line by line. Null for no log.</param>
+    public SimulatedCluster(int seed, Mistake mistake, Action<string>? log = null)
     {
-        (_chance, _mistake, Pool, _tell) = (new Random(seed), mistake, new SimulatedPool(this), tell);
+        (_chance, _mistake, Pool, _log) = (new Random(seed), mistake, new SimulatedPool(this), log);
         var nodes = _chance.Next(1, 4);
         _workers = [.. Enumerable.Range(0, nodes * 2).Select(i => new SimulatedWorker(i / 2, i % 2))];
         (_up, _cut) = ([.. Enumerable.Repeat(true, nodes)], new bool[nodes]);
         _clocks = [.. Enumerable.Range(0, nodes).Select(_ => TimeSpan.FromMinutes(_chance.Next(-2, 3)))];
         _losesRecords = _chance.Next(4) == 0 ? _chance.Next(10, Faults) : -1;
         _stops = _chance.Next(4) == 0 ? _chance.Next(5, Faults + 20) : -1;
-        (var dataHangs, _isWatched, _goesOn) = (_chance.Next(8) == 0, _chance.Next(2) == 0, _chance.Next(2) == 0);
+        (var dataHangs, _isWatched, _shouldContinue) = (
+            _chance.Next(8) == 0,
+            _chance.Next(2) == 0,
+            _chance.Next(2) == 0
+        );
         _resources = new Resources
         {
             Workers = 1,
@@ -94,10 +98,10 @@ internal sealed class SimulatedCluster
             Now += _tick;
             Disturb();
             _training.Train();
-            _training.Say();
+            _training.SendReports();
             Pool.Expire();
-            Lead();
-            if (_invariants.Violation(_sweep) is { } violation)
+            RunGrains();
+            if (_invariants.FindViolation(_sweep) is { } violation)
             {
                 return $"at {Now - DateTimeOffset.UnixEpoch}: {violation}";
             }
@@ -106,7 +110,7 @@ internal sealed class SimulatedCluster
             {
                 return _sweep
                     .State.Trials.Where(trial => trial.Phase == TrialPhase.Succeeded)
-                    .Select(Invariants.Incomplete)
+                    .Select(Invariants.FindIncompleteTraining)
                     .FirstOrDefault(reason => reason is not null);
             }
         }
@@ -114,8 +118,8 @@ internal sealed class SimulatedCluster
         return $"forgotten: {_sweep?.State.Reason ?? "nobody leads the sweep"}; {string.Join("; ", _trials.Select(trial => $"{trial.State.Phase}, {trial.Note.Reason}"))}";
     }
 
-    public void Tell(Func<string> what) =>
-        _tell?.Invoke($"{(Now - DateTimeOffset.UnixEpoch).TotalSeconds, 6:0.0} {what()}");
+    public void Log(Func<string> what) =>
+        _log?.Invoke($"{(Now - DateTimeOffset.UnixEpoch).TotalSeconds, 6:0.0} {what()}");
 
     /// <summary>Returns true if a fault of the given probability happens now.</summary>
     public bool Happens(double probability) => IsFaulty && _chance.NextDouble() < probability;
@@ -128,7 +132,7 @@ internal sealed class SimulatedCluster
         _workers.FirstOrDefault(worker => worker.Device.Id == device.Id && _up[worker.Node]);
 
     /// <summary>Returns a device's worker as seen from a node. Null if the worker is dead or disconnected from the node.</summary>
-    public SimulatedWorker? Reaches(int node, Device device) =>
+    public SimulatedWorker? FindReachableWorker(int node, Device device) =>
         WorkerOf(device) is { } worker && _up[node] && _cut[node] == _cut[worker.Node] ? worker : null;
 
     public int StepOf(int trial) =>
@@ -175,7 +179,7 @@ internal sealed class SimulatedCluster
         if (_ticks == _losesRecords)
         {
             Enumerable.Range(0, _up.Length).ToList().ForEach(Kill);
-            Tell(() => "all records are lost");
+            Log(() => "all records are lost");
             Records.Lose();
             Pool.Lose();
             _reminds = false;
@@ -185,7 +189,7 @@ internal sealed class SimulatedCluster
     public void Kill(int node)
     {
         _up[node] = false;
-        Tell(() => $"node {node} dies");
+        Log(() => $"node {node} dies");
         foreach (var worker in _workers.Where(worker => worker.Node == node))
         {
             worker.Die();
@@ -197,7 +201,7 @@ internal sealed class SimulatedCluster
     }
 
     /// <summary>Lets the client, the reminder, the coordinator and the trials act if it's their turn.</summary>
-    private void Lead()
+    private void RunGrains()
     {
         var node = Array.IndexOf(_up, true);
         if (node < 0)
@@ -220,7 +224,7 @@ internal sealed class SimulatedCluster
         {
             _sweep.Change(state => SweepPlan.Stop(state, "stopped, as asked"));
         }
-        else if (_sweep is { IsOver: true, State.Phase: SweepPhase.Stopped } && _goesOn && !IsFaulty)
+        else if (_sweep is { IsOver: true, State.Phase: SweepPhase.Stopped } && _shouldContinue && !IsFaulty)
         {
             _invariants.Forget();
             _sweep.Change(state => SweepPlan.Resume(state, null));
@@ -228,12 +232,12 @@ internal sealed class SimulatedCluster
 
         if (_ticks % 2 == 0)
         {
-            _sweep?.Drive(_resources);
+            _sweep?.RunTurn(_resources);
         }
 
         foreach (var trial in _trials.Where(trial => _up[trial.Node] && !trial.State.Phase.HasEnded()).ToList())
         {
-            trial.Drive();
+            trial.RunTurn();
         }
     }
 

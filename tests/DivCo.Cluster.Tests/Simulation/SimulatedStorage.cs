@@ -84,7 +84,7 @@ internal sealed class SimulatedDisk
 /// <summary>Simulated device pool. The product's own functions make its decisions. Its records survive the death of any node.</summary>
 internal sealed class SimulatedPool(SimulatedCluster cluster)
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
     private readonly Dictionary<string, DateTimeOffset> _renewed = [];
     private readonly List<WaitingTrial> _queue = [];
     private DevicePoolState _state = new();
@@ -129,7 +129,7 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
     public void Expire()
     {
         foreach (
-            var lease in _state.Leases.Values.Where(lease => cluster.Now - _renewed[lease.TrialId] > _patience).ToList()
+            var lease in _state.Leases.Values.Where(lease => cluster.Now - _renewed[lease.TrialId] > _timeout).ToList()
         )
         {
             Release(lease.TrialId, lease.Token);

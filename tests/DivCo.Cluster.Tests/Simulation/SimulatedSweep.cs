@@ -27,7 +27,7 @@ internal sealed class SimulatedSweep
         (_cluster, Node, _mistake) = (cluster, node, mistake);
         (_version, State) = (cluster.Records.VersionOf(Key), cluster.Records.Read<CoordinatorState>(Key)!);
         _clock = clock.ToUnixTimeMilliseconds();
-        _live.Touch(_version, []);
+        _live.BumpRevision(_version, []);
         if (!State.Phase.HasEnded())
         {
             Put(State);
@@ -51,7 +51,7 @@ internal sealed class SimulatedSweep
 
     public void Change(Func<CoordinatorState, CoordinatorState> decide) => Write(decide(State));
 
-    public void Drive(Resources resources)
+    public void RunTurn(Resources resources)
     {
         if (IsOver)
         {
@@ -88,20 +88,21 @@ internal sealed class SimulatedSweep
             && State.Doomed.Count > 0
         )
         {
-            foreach (var doomed in State.Doomed.Where(IsOurs))
+            foreach (var toDelete in State.Doomed.Where(IsOurs))
             {
-                _cluster.Tell(() => $"the sweep deletes {doomed}");
-                _cluster.Disk.Delete(doomed.Trial, doomed.Name);
+                _cluster.Log(() => $"the sweep deletes {toDelete}");
+                _cluster.Disk.Delete(toDelete.Trial, toDelete.Name);
             }
 
             Write(State with { Doomed = [] });
         }
     }
 
-    private bool IsOurs(DroppedCheckpoint doomed) =>
+    private bool IsOurs(DroppedCheckpoint toDelete) =>
         _mistake == Mistake.DeletesWhatItDoesNotKnow
         || (
-            CheckpointName.TryParse(doomed.Name, out _, out var epoch) && epoch >= State.Trials[doomed.Trial].FirstEpoch
+            CheckpointName.TryParse(toDelete.Name, out _, out var epoch)
+            && epoch >= State.Trials[toDelete.Trial].FirstEpoch
         );
 
     private bool Write(CoordinatorState next) => !SweepPlan.IsDecision(State, next) || Put(next);
@@ -117,12 +118,12 @@ internal sealed class SimulatedSweep
             return false;
         }
 
-        _cluster.Tell(() =>
+        _cluster.Log(() =>
             $"the sweep at node {Node}: {string.Join("; ", next.Trials.Select(trial => $"{trial.Phase} in run {trial.Run} with {string.Join(' ', trial.Checkpoints.Select(entry => entry.Name))}"))}"
         );
         (_version, State) = (_version + 1, next);
         _clock++;
-        _live.Touch(_version, []);
+        _live.BumpRevision(_version, []);
         return true;
     }
 }

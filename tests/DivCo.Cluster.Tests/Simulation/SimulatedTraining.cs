@@ -20,7 +20,7 @@ internal sealed class SimulatedTraining(
     public const int Steps = 6;
     private const int Every = 2;
 
-    private readonly List<(int Trial, uint Epoch, SimulatedWorker Rank0, CheckpointEntry Entry)> _unsaid = [];
+    private readonly List<(int Trial, uint Epoch, SimulatedWorker Rank0, CheckpointEntry Entry)> _unsent = [];
 
     /// <summary>Runs every device's thread for half a second.</summary>
     public void Train()
@@ -69,7 +69,7 @@ internal sealed class SimulatedTraining(
             worker.Hold(source.Commit.Epoch, source.Commit.Updates, weights);
             worker.Leave(QuorumExit.Received, "loaded");
         }
-        else if (cluster.Reaches(worker.Node, member) is { } holder && holder.Participant.MaySend(epoch))
+        else if (cluster.FindReachableWorker(worker.Node, member) is { } holder && holder.Participant.MaySend(epoch))
         {
             worker.Hold(source.Commit.Epoch, source.Commit.Updates, holder.Weights);
             worker.Leave(QuorumExit.Received, "received");
@@ -83,7 +83,7 @@ internal sealed class SimulatedTraining(
     /// <summary>Lets the workers of a trial (its quorum) compute some updates together, or notice that one of them is missing.</summary>
     private void Train(SimulatedWorker self, Prepare assignment)
     {
-        var members = assignment.Members.Select(member => cluster.Reaches(self.Node, member)).ToList();
+        var members = assignment.Members.Select(member => cluster.FindReachableWorker(self.Node, member)).ToList();
         var missing = members.FindIndex(worker =>
             worker?.Participant is not { Phase: QuorumMemberPhase.Running } participant
             || participant.Promised != assignment.Epoch
@@ -134,7 +134,7 @@ internal sealed class SimulatedTraining(
             }
         }
 
-        if ((rank0.Holds!.Updates == Steps || rank0.StopRequested) && _unsaid.All(said => said.Rank0 != rank0))
+        if ((rank0.Holds!.Updates == Steps || rank0.StopRequested) && _unsent.All(pending => pending.Rank0 != rank0))
         {
             // Write a checkpoint that was due when an earlier quorum broke.
             if (
@@ -154,22 +154,22 @@ internal sealed class SimulatedTraining(
 
     private void Record(SimulatedWorker rank0, int trial, uint epoch)
     {
-        cluster.Tell(() => $"trial {trial} writes the checkpoint of step {rank0.Holds!.Updates} in epoch {epoch}");
-        _unsaid.Add((trial, epoch, rank0, cluster.Disk.Write(trial, (int)rank0.Holds!.Updates, epoch, rank0.Weights)));
+        cluster.Log(() => $"trial {trial} writes the checkpoint of step {rank0.Holds!.Updates} in epoch {epoch}");
+        _unsent.Add((trial, epoch, rank0, cluster.Disk.Write(trial, (int)rank0.Holds!.Updates, epoch, rank0.Weights)));
     }
 
     /// <summary>Repeats each report of a checkpoint until the trial accepts it, or until the quorum that wrote the checkpoint is over.</summary>
-    public void Say() =>
-        _unsaid.RemoveAll(said =>
-            said.Rank0.Participant.Promised != said.Epoch
-            || said.Rank0.Participant.Phase != QuorumMemberPhase.Running
+    public void SendReports() =>
+        _unsent.RemoveAll(pending =>
+            pending.Rank0.Participant.Promised != pending.Epoch
+            || pending.Rank0.Participant.Phase != QuorumMemberPhase.Running
             || (
                 !cluster.Happens(0.1)
-                && cluster.IsUp(said.Rank0.Device)
-                && cluster.TrialOf(said.Trial, said.Rank0.Node).Propose(said.Epoch, said.Entry)
+                && cluster.IsUp(pending.Rank0.Device)
+                && cluster.TrialOf(pending.Trial, pending.Rank0.Node).Propose(pending.Epoch, pending.Entry)
             )
         );
 
     /// <summary>Drops the reports of a dead node.</summary>
-    public void Forget(int node) => _unsaid.RemoveAll(said => said.Rank0.Node == node);
+    public void Forget(int node) => _unsent.RemoveAll(pending => pending.Rank0.Node == node);
 }

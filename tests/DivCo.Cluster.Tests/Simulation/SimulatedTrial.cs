@@ -12,7 +12,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 {
     private const int MaxRounds = 12;
 
-    private readonly Dictionary<string, ReceivedReport> _sightings = [];
+    private readonly Dictionary<string, ReceivedReport> _reports = [];
     private long _version = cluster.Records.VersionOf(Key(index));
     private TrialDecision? _last;
     private Obstacle? _unwritten;
@@ -27,7 +27,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
     public TrialStatus Note => TrialStatus.Create(State, _last, _unwritten, "");
 
-    /// <summary>Number of consecutive calls of <see cref="Drive"/> in which the trial was waiting for devices.</summary>
+    /// <summary>Number of consecutive calls of <see cref="RunTurn"/> in which the trial was waiting for devices.</summary>
     public int Waits { get; private set; }
 
     public static string Key(int index) => $"trial/{index}";
@@ -48,7 +48,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             return null;
         }
 
-        Drive();
+        RunTurn();
         return new TrialReport(
             State.Order?.Run ?? 0,
             State.Phase,
@@ -72,7 +72,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         || State.Proposals.Any(known => known.Name == checkpoint.Name)
         || Write(State with { Proposals = [.. State.Proposals, checkpoint] });
 
-    public void Drive()
+    public void RunTurn()
     {
         if (cluster.IsCut(node))
         {
@@ -82,21 +82,26 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         Waits = State is { Order: not null, Phase: TrialPhase.Queued } ? Waits + 1 : 0;
         LeaseExtension? extension = null;
         Lease? seen = null;
-        for (var (round, goesOn) = (0, State.Order is not null); goesOn && !IsOvertaken && round < MaxRounds; round++)
+        for (
+            var (round, shouldContinue) = (0, State.Order is not null);
+            shouldContinue && !IsOvertaken && round < MaxRounds;
+            round++
+        )
         {
-            var (state, view) = (State, Look(ref extension, ref seen));
+            var (state, view) = (State, Observe(ref extension, ref seen));
             _last = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
             if (!Write(_last.State))
             {
                 return;
             }
 
-            var isNew = Do(_last, state.Lease);
-            goesOn = Write(_last.Done ?? State) && !_last.LeavesPool && (isNew || !ReferenceEquals(state, State));
+            var isNew = Execute(_last, state.Lease);
+            shouldContinue =
+                Write(_last.Done ?? State) && !_last.LeavesPool && (isNew || !ReferenceEquals(state, State));
         }
     }
 
-    private TrialView Look(ref LeaseExtension? extension, ref Lease? seen)
+    private TrialView Observe(ref LeaseExtension? extension, ref Lease? seen)
     {
         var size = State.Order!.Size;
         if (State is { Phase: TrialPhase.Queued, Order.Stop: false })
@@ -106,7 +111,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                 decision.Lease is { Devices.Count: 1 } && size.Max == 1 && State.Quorum.Phase == QuorumPhase.Idle;
             return new TrialView(decision.Lease, decision.Reason, null, cluster.Now)
             {
-                Alone = isAlone ? Durable() : null,
+                Alone = isAlone ? FindDurableSource() : null,
             };
         }
 
@@ -128,7 +133,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         if (!ReferenceEquals(seen, State.Lease))
         {
             seen = State.Lease;
-            lease.Devices.ToList().ForEach(device => Ask(device, null));
+            lease.Devices.ToList().ForEach(device => Send(device, null));
         }
 
         var lost = extension
@@ -137,12 +142,12 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         return new TrialView(
             lease,
             extension.Reason,
-            new QuorumView(lease.Devices, lost, _sightings, Durable(), State.Order.Stop, cluster.Now),
+            new QuorumView(lease.Devices, lost, _reports, FindDurableSource(), State.Order.Stop, cluster.Now),
             cluster.Now
         );
     }
 
-    private QuorumSource Durable()
+    private QuorumSource FindDurableSource()
     {
         var checkpoint = (
             (IEnumerable<CheckpointEntry>)[.. State.Proposals.Reverse(), .. State.Order!.Checkpoints]
@@ -150,7 +155,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         return checkpoint is null ? QuorumSource.Beginning : QuorumSource.FromCheckpoint(checkpoint, 1);
     }
 
-    private bool Do(TrialDecision decision, Lease? lease)
+    private bool Execute(TrialDecision decision, Lease? lease)
     {
         foreach (var device in decision.Dismiss)
         {
@@ -167,15 +172,15 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         }
 
         var before = decision
-            .Commands.Select(command => _sightings.GetValueOrDefault(command.Member.Id)?.Report)
+            .Commands.Select(command => _reports.GetValueOrDefault(command.Member.Id)?.Report)
             .ToList();
         foreach (var command in decision.Commands)
         {
-            Ask(command.Member, command);
+            Send(command.Member, command);
         }
 
         return !before.SequenceEqual(
-            decision.Commands.Select(command => _sightings.GetValueOrDefault(command.Member.Id)?.Report)
+            decision.Commands.Select(command => _reports.GetValueOrDefault(command.Member.Id)?.Report)
         );
     }
 
@@ -183,9 +188,9 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
     /// Sends a command to the worker of a device. If the command is null, only asks for the worker's report. The simulated network may lose the call
     /// or the answer, or deliver the command twice.
     /// </summary>
-    private void Ask(Device device, QuorumCommand? command)
+    private void Send(Device device, QuorumCommand? command)
     {
-        if (cluster.Reaches(node, device) is { } worker && !cluster.Happens(0.02))
+        if (cluster.FindReachableWorker(node, device) is { } worker && !cluster.Happens(0.02))
         {
             var answer = worker.Report(index, State.Lease?.Token ?? 0, command);
             if (command is not null && cluster.Happens(0.05))
@@ -195,7 +200,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
             if (answer is not null && !cluster.Happens(0.02))
             {
-                _sightings[device.Id] = new ReceivedReport(answer, cluster.Now);
+                _reports[device.Id] = new ReceivedReport(answer, cluster.Now);
             }
         }
     }
@@ -213,7 +218,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         switch (cluster.Records.Write(Key(index), _version, next))
         {
             case Outcome.Written:
-                cluster.Tell(() =>
+                cluster.Log(() =>
                     $"trial {index} at node {node}: {next.Phase}, {next.Quorum.Phase} in epoch {next.Quorum.Epoch}, from epoch {next.FirstEpoch}, {next.Reason}"
                 );
                 (_version, State, _unwritten) = (_version + 1, next, null);

@@ -30,11 +30,11 @@ public sealed class RecordsIdentityTests
         var settings = new RedisSettings(redis.Endpoints, null, null, null);
         await using var running = new RedisRecords(settings, "divco", results.Path);
         Assert.True(await running.TryOpen(isReadOnly: false));
-        await running.MustBePresent();
+        await running.EnsurePresent();
         Assert.Equal(RecordsFinding.Present, await running.Refresh());
 
         await redis.Empty();
-        var lost = await Assert.ThrowsAsync<RedisStorageException>(running.MustBePresent);
+        var lost = await Assert.ThrowsAsync<RedisStorageException>(running.EnsurePresent);
         Assert.Contains("doesn't have the records", lost.Message, StringComparison.Ordinal);
         Assert.Contains(redis.Endpoints, running.Loss, StringComparison.Ordinal);
         Assert.Contains(results.Path, running.Loss, StringComparison.Ordinal);

@@ -12,7 +12,7 @@ public sealed class RedisSiloTests
     public async Task A_grain_of_a_killed_silo_comes_back_on_another_with_its_state()
     {
         using var redis = await RedisProcess.Start();
-        await using var cluster = new SiloCluster(RecordsPlace.Of(redis));
+        await using var cluster = new SiloCluster(StorageLocation.Of(redis));
         var silos = await cluster.Start("a", "b");
         await cluster.Connect();
         var counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
@@ -29,7 +29,7 @@ public sealed class RedisSiloTests
     public async Task A_cluster_whose_processes_were_all_killed_starts_again_with_its_states_and_reminders()
     {
         using var redis = await RedisProcess.Start();
-        await using var cluster = new SiloCluster(RecordsPlace.Of(redis));
+        await using var cluster = new SiloCluster(StorageLocation.Of(redis));
         var ports = FreePorts.Take(4);
         var silos = await cluster.Start(["a", "b"], ports);
         await cluster.Connect();
@@ -51,7 +51,7 @@ public sealed class RedisSiloTests
     public async Task While_the_Redis_is_away_states_can_be_read_but_not_written_and_the_silos_stay()
     {
         using var redis = await RedisProcess.Start();
-        await using var cluster = new SiloCluster(RecordsPlace.Of(redis));
+        await using var cluster = new SiloCluster(StorageLocation.Of(redis));
         await cluster.Start("a", "b");
         await cluster.Connect();
         var counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
@@ -72,7 +72,7 @@ public sealed class RedisSiloTests
     public async Task A_second_silo_of_the_same_name_is_refused_and_one_that_was_killed_may_come_back()
     {
         using var redis = await RedisProcess.Start();
-        await using var cluster = new SiloCluster(RecordsPlace.Of(redis));
+        await using var cluster = new SiloCluster(StorageLocation.Of(redis));
         var first = await cluster.Start("a");
         var ports = FreePorts.Take(2);
         using (var second = cluster.Silo("a", ports[0], ports[1]))

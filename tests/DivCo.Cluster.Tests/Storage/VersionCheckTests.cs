@@ -14,7 +14,7 @@ public sealed class VersionCheckTests
     [InlineData("0.9.0", true, false)]
     public void The_living_silos_determine_the_version_of_the_cluster(string? recorded, bool anyAlive, bool joins)
     {
-        var refusal = VersionCheck.Refusal("divco", "1.0.0", recorded, anyAlive ? ["north", "south"] : []);
+        var refusal = VersionCheck.FindRefusal("divco", "1.0.0", recorded, anyAlive ? ["north", "south"] : []);
         Assert.Equal(joins, refusal is null);
         Assert.True(
             joins
@@ -35,10 +35,10 @@ public sealed class VersionCheckTests
     public async Task A_silo_of_another_version_is_refused_with_Redis_too()
     {
         using var redis = await RedisProcess.Start();
-        await MustRefuse(RecordsPlace.Of(redis));
+        await MustRefuse(StorageLocation.Of(redis));
     }
 
-    private static async Task MustRefuse(RecordsPlace? storage)
+    private static async Task MustRefuse(StorageLocation? storage)
     {
         await using var cluster = new SiloCluster(storage);
         var silos = await cluster.Start("a", "b");

@@ -18,14 +18,14 @@ public sealed class ConfirmationTests
     {
         var state = PaperSweep.RunOn(4, Spec(), Lambda);
         var (first, second) = (Repeats(state)[0], Repeats(state)[1]);
-        Assert.Contains(TrialRanking.Best(state)!, first);
+        Assert.Contains(TrialRanking.FindBest(state)!, first);
 
         // One repeat of the best settings collapses. The other repeats of these settings are still better than all repeats of the second-best
         // settings. But because of the collapse, the second-best settings win.
         var collapsed = first[0] with { Collapse = _collapsed };
-        state = state with { Trials = TrialList.Of(state.Trials).With([collapsed]) };
-        Assert.Contains(TrialRanking.Best(state)!, second);
-        Assert.Null(TrialRanking.Of(state).RankOf(collapsed));
+        state = state with { Trials = TrialList.From(state.Trials).With([collapsed]) };
+        Assert.Contains(TrialRanking.FindBest(state)!, second);
+        Assert.Null(TrialRanking.Create(state).RankOf(collapsed));
     }
 
     [Fact]
@@ -34,12 +34,12 @@ public sealed class ConfirmationTests
         // A repeat that fails only once is run again and then succeeds.
         var state = PaperSweep.RunOn(4, Spec(), Lambda, fails: trial => trial is { Repeats: not null, Run: 1 });
         Assert.Equal(20, state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded));
-        Assert.Contains(TrialRanking.Best(state)!, Repeats(state)[0]);
+        Assert.Contains(TrialRanking.FindBest(state)!, Repeats(state)[0]);
 
         // If a repeat of the best settings fails every time, the second-best settings win.
         state = PaperSweep.RunOn(4, Spec(), Lambda, fails: trial => trial.Index == 14);
         Assert.Equal((TrialPhase.Failed, 3), (state.Trials[14].Phase, state.Trials[14].Run));
-        Assert.Contains(TrialRanking.Best(state)!, Repeats(state)[1]);
+        Assert.Contains(TrialRanking.FindBest(state)!, Repeats(state)[1]);
     }
 
     [Fact]

@@ -25,7 +25,7 @@ public sealed class EarlyStoppingTests
         };
         var state = PaperSweep.RunOn(2, spec, Lambda, checkpoints);
         Assert.Equal((SweepPhase.Succeeded, 27), (state.Phase, state.Trials.Count));
-        Assert.Equal(state.Trials.MinBy(trial => Lambda(trial, 0))!.Index, TrialRanking.Best(state)!.Index);
+        Assert.Equal(state.Trials.MinBy(trial => Lambda(trial, 0))!.Index, TrialRanking.FindBest(state)!.Index);
 
         // The rule lets one trial in three continue past step 20. Two control trials always
         // continue, and some trials are already past step 20 when the rule compares them.

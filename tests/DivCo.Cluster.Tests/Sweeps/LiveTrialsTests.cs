@@ -27,7 +27,7 @@ public sealed class LiveTrialsTests : IDisposable
         await first.Write(SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 3, maxConcurrent: 3), _now)));
         for (var change = 0; change < 100; change++)
         {
-            live.Touch(batch: 0, [0]);
+            live.BumpRevision(batch: 0, [0]);
         }
 
         // A client that has seen this revision gets nothing new until something changes. After
@@ -63,7 +63,7 @@ public sealed class LiveTrialsTests : IDisposable
     public void A_revision_from_the_future_hides_no_changes()
     {
         var live = new LiveTrials(TimeProvider.System, NullLogger.Instance);
-        live.Touch(batch: 3, [0, 1]);
+        live.BumpRevision(batch: 3, [0, 1]);
         Assert.True(live.HasChanged(0, (ulong)live.Revision + 1));
     }
 
@@ -107,10 +107,10 @@ public sealed class LiveTrialsTests : IDisposable
         var (record, live) = await Open(_now);
         await record.Write(SweepPlan.Next(SweepPlan.Create(Specs.Random(), _now)));
         var reader = new SweepReader("s", record, live, options: null!, grains: null!);
-        Assert.Empty(reader.Checkpoints(0)!);
+        Assert.Empty(reader.GetCheckpoints(0)!);
         var training = Specs.Report(TrialPhase.Running, run: 1, Specs.Checkpoint(10, 1));
         await live.Refresh([.. record.State.Live()], _ => Task.FromResult(training));
-        Assert.Equal(10, Assert.Single(reader.Checkpoints(0)!).Step);
+        Assert.Equal(10, Assert.Single(reader.GetCheckpoints(0)!).Step);
     }
 
     [Fact]
@@ -123,7 +123,7 @@ public sealed class LiveTrialsTests : IDisposable
         var training = Specs.Report(TrialPhase.Running, run: 1, Specs.Checkpoint(10, 1));
         await record.Write(SweepPlan.ApplyReports(state, new Dictionary<int, TrialReport> { [0] = training }));
         var reader = new SweepReader("s", record, live, options: null!, grains: null!);
-        Assert.Single(reader.Checkpoints(0)!);
+        Assert.Single(reader.GetCheckpoints(0)!);
 
         // The trial diverges, so it will restart, and its checkpoints no longer count. The coordinator hasn't written the divergence to its record
         // yet.
@@ -134,7 +134,7 @@ public sealed class LiveTrialsTests : IDisposable
             Metrics = new Dictionary<string, double> { ["loss_d"] = double.NaN },
         };
         await live.Refresh([.. record.State.Live()], _ => Task.FromResult(diverged));
-        Assert.Empty(reader.Checkpoints(0)!);
+        Assert.Empty(reader.GetCheckpoints(0)!);
     }
 
     public void Dispose() => _folder.Dispose();
@@ -150,7 +150,7 @@ public sealed class LiveTrialsTests : IDisposable
             head,
             new FolderJournal(store),
             new DecisionFile(Path.Combine(_folder.Path, "results")),
-            live.Touch
+            live.BumpRevision
         );
         await record.Open();
         return (record, live);

@@ -76,7 +76,7 @@ internal static class PaperSweep
         int checkpoints = 1
     )
     {
-        var steps = SweepPlan.Steps(state.Spec!, chosen);
+        var steps = SweepPlan.GetLastStep(state.Spec!, chosen);
         var first = Math.Max(chosen.Step, chosen.Origin?.Step ?? 0);
         var step = chosen.Stop ? first : Math.Min(steps, first + (20 * checkpoints));
         var phase =

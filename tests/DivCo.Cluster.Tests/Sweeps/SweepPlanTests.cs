@@ -139,9 +139,9 @@ public sealed class SweepPlanTests
             new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Succeeded, 1, Specs.Checkpoint(10, 1)) }
         );
         DroppedCheckpoint[] found = [new(0, "step-000010-e1"), new(0, "step-000005-e1")];
-        var doomed = SweepPlan.MarkForDeletion(state, found);
-        Assert.Equal([found[1]], doomed.Doomed);
-        Assert.Same(doomed, SweepPlan.MarkForDeletion(doomed, found));
+        var toDelete = SweepPlan.MarkForDeletion(state, found);
+        Assert.Equal([found[1]], toDelete.Doomed);
+        Assert.Same(toDelete, SweepPlan.MarkForDeletion(toDelete, found));
     }
 
     [Fact]

@@ -123,7 +123,7 @@ public sealed class SweepRecordTests : IDisposable
         var record = await Open(new FolderJournal(store), store, id);
         Assert.Equal((phase, trials), (record.State.Phase, record.State.Trials.Count));
         Assert.All(record.State.Trials.Where(trial => trial.Checkpoints.Count > 0), trial =>
-            Assert.NotNull(CheckpointLedger.Value(trial, record.State.Spec!))
+            Assert.NotNull(CheckpointLedger.GetMetricValue(trial, record.State.Spec!))
         );
         var before = record.State;
         await record.Write(SweepPlan.Next(SweepExtension.Extend(before, spec: null, moreTrials: 3).State!));
@@ -179,7 +179,7 @@ public sealed class SweepRecordTests : IDisposable
                     (record.State.Reason, record.State.Phase, record.State.Spec)
                 );
                 Assert.Empty(
-                    SweepPlan.Changed(
+                    SweepPlan.FindChangedTrials(
                         before,
                         record.State with
                         {

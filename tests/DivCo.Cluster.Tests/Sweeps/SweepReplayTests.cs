@@ -75,7 +75,7 @@ public sealed class SweepReplayTests : IDisposable
         var state = await Run("random", early: false);
         var events = DecisionFile.Read(Path).ToList();
         var best = state.Trials.MinBy(trial => trial.Parameters.Fields["lambda_contra"].NumberValue)!.Index;
-        var was = WhatIf.Recorded(events);
+        var was = WhatIf.FromRecording(events);
         Assert.Equal(
             (30, 30 * 100L, (int?)best, (int?)(best + 1), 0),
             (was.Trials, was.Steps, was.Best, was.BestBegun, was.CutShort)

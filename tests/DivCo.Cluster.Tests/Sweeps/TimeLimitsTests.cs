@@ -70,7 +70,7 @@ public sealed class TimeLimitsTests
             (state.Trials[0].Phase, state.Trials[0].Reason)
         );
         Assert.Equal((50, 2), (state.Trials[0].Values[^1].Step, state.Trials.Count));
-        Assert.Equal(0, TrialRanking.Best(state)!.Index);
+        Assert.Equal(0, TrialRanking.FindBest(state)!.Index);
     }
 
     private static CoordinatorState At(CoordinatorState state, double hours) =>

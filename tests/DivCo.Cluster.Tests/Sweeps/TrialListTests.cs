@@ -18,7 +18,7 @@ public sealed class TrialListTests
                     [
                         .. Enumerable.Range(0, count).Select(index => Trial(index, TrialPhase.Running)),
                     ];
-                    var before = TrialList.Of(plain);
+                    var before = TrialList.From(plain);
                     List<TrialRecord> changed =
                     [
                         .. changes

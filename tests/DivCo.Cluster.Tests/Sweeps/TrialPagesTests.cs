@@ -65,8 +65,8 @@ public sealed class TrialPagesTests
         TrialPages.GetPage(
             request,
             _trials,
-            TrialRanking.Of(new CoordinatorState { Spec = _spec, Trials = _trials }),
-            trial => SweepView.State(trial.Phase),
+            TrialRanking.Create(new CoordinatorState { Spec = _spec, Trials = _trials }),
+            trial => SweepView.ToApiState(trial.Phase),
             (index, after) => 100ul + (ulong)index > after
         );
 

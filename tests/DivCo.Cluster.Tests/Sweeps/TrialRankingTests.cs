@@ -26,10 +26,10 @@ public sealed class TrialRankingTests
             Trial(3, double.NaN),
             Trial(4, 0.4)
         );
-        var ranking = TrialRanking.Of(state);
+        var ranking = TrialRanking.Create(state);
         Assert.Equal([4, 0], ranking.Trials.Select(trial => trial.Index));
         Assert.Equal([2, null, null, null, 1], state.Trials.Select(ranking.RankOf));
-        Assert.Equal(4, TrialRanking.Best(state)!.Index);
+        Assert.Equal(4, TrialRanking.FindBest(state)!.Index);
         Assert.Equal([4, 0, 1, 2, 3], Pages(state));
     }
 
@@ -52,7 +52,7 @@ public sealed class TrialRankingTests
             Trial(3, 0.6)
         );
         Assert.Equal([0, 3, 2, 1], Pages(state));
-        Assert.Equal([0, 3], TrialRanking.Comparable(state).Select(trial => trial.Index));
+        Assert.Equal([0, 3], TrialRanking.GetComparableTrials(state).Select(trial => trial.Index));
     }
 
     [Fact]
@@ -77,8 +77,8 @@ public sealed class TrialRankingTests
             var (page, next) = TrialPages.GetPage(
                 request,
                 state.Trials,
-                TrialRanking.Of(state),
-                trial => SweepView.State(trial.Phase),
+                TrialRanking.Create(state),
+                trial => SweepView.ToApiState(trial.Phase),
                 (_, _) => true
             );
             seen.AddRange(page.Select(trial => trial.Index));

@@ -88,7 +88,7 @@ public sealed class TrialSearchTests
             + trial.Parameters.Fields["tau"].NumberValue
         );
         Assert.Equal(40, state.Trials.Count);
-        var best = TrialRanking.Best(state)!;
+        var best = TrialRanking.FindBest(state)!;
         Assert.InRange(best.Parameters.Fields["lambda_contra"].NumberValue, 1.8, 2.2);
         Assert.Equal(0.1, best.Parameters.Fields["tau"].NumberValue);
         Assert.Matches(@"^gp: expected to reach .* ± .*; best so far .* \(trial \d+\)$", state.Trials[^1].Proposed);
@@ -139,7 +139,7 @@ public sealed class TrialSearchTests
                 trial.Parameters.Fields["lambda_contra"]
             )
         );
-        Assert.NotNull(TrialRanking.Best(state)!.Repeats);
+        Assert.NotNull(TrialRanking.FindBest(state)!.Repeats);
     }
 
     [Fact]
@@ -159,9 +159,9 @@ public sealed class TrialSearchTests
         // All 30 trials started. The best one ran to its end, and most others were stopped early.
         Assert.Equal(
             state.Trials.MinBy(trial => trial.Parameters.Fields["lambda_contra"].NumberValue)!.Index,
-            TrialRanking.Best(state)!.Index
+            TrialRanking.FindBest(state)!.Index
         );
-        Assert.Equal(TrialPhase.Succeeded, TrialRanking.Best(state)!.Phase);
+        Assert.Equal(TrialPhase.Succeeded, TrialRanking.FindBest(state)!.Phase);
         Assert.InRange(state.Trials.Sum(trial => trial.Step), 30 * 20, 30 * 60);
         Assert.Contains(state.Trials, trial => trial.Run > 1 && trial.Phase == TrialPhase.Succeeded);
         Assert.All(state.Trials.Where(trial => trial.Phase == TrialPhase.Stopped), trial =>

@@ -82,7 +82,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
         output.WriteLine($"{result.States} states");
         Assert.Null(result.CounterExample);
         Assert.Null(stuck);
-        Assert.Equal(Enum.GetValues<Happening>(), result.Happenings.Order());
+        Assert.Equal(Enum.GetValues<MoveKind>(), result.MoveKinds.Order());
         Assert.True(result.States >= atLeast, $"only {result.States} states");
     }
 

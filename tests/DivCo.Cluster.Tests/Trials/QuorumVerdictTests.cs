@@ -43,13 +43,13 @@ public sealed class QuorumVerdictTests
         // Only the device a/cpu0 knows the verdict. The other members only noticed that a/cpu0 was
         // gone. By the time the trial gets the verdict, the next quorum is already forming or running.
         var late = Sees(Says(QuorumMemberPhase.Halted, 5) with { Commit = _seven });
-        var sightings = new Dictionary<string, ReceivedReport>(late.Reports)
+        var reports = new Dictionary<string, ReceivedReport>(late.Reports)
         {
             ["a/cpu0"] = new(Says(QuorumMemberPhase.Halted, 5, _verdict), _now),
         };
         foreach (var phase in (QuorumPhase[])[QuorumPhase.Halting, QuorumPhase.Syncing, QuorumPhase.Running])
         {
-            var decision = Next(Running() with { Epoch = 5, Phase = phase }, late with { Reports = sightings });
+            var decision = Next(Running() with { Epoch = 5, Phase = phase }, late with { Reports = reports });
             Assert.Equal(
                 (6u, QuorumPhase.Halting, _verdict),
                 (decision.State.Epoch, decision.State.Phase, decision.State.Verdict)

@@ -29,11 +29,11 @@ public sealed class ReportSenderTests
     {
         const int Steps = 20_000;
         using var reports = Sender();
-        reports.Repeat([Report(1), Report(2)]);
+        reports.Resend([Report(1), Report(2)]);
         await _isAsked.Task.WaitAsync(TestContext.Current.CancellationToken);
         for (var step = 3; step <= Steps; step++)
         {
-            reports.Step(Report(step));
+            reports.EnqueueStep(Report(step));
         }
 
         Assert.Contains("doesn't answer", _output.Obstacle);
@@ -50,9 +50,9 @@ public sealed class ReportSenderTests
         _answers.SetResult();
         using var folder = new TrainedFolder();
         using var reports = Sender();
-        reports.Checkpoint(folder.Write(TrialId.Parse("t/0"), new TrialSpec(), step: 20));
+        reports.EnqueueCheckpoint(folder.Write(TrialId.Parse("t/0"), new TrialSpec(), step: 20));
         await _hasRefused.Task.WaitAsync(TestContext.Current.CancellationToken);
-        reports.Step(Report(22));
+        reports.EnqueueStep(Report(22));
         await _hasRecorded.Task.WaitAsync(TestContext.Current.CancellationToken);
         Assert.Empty(_checkpoints);
         Assert.Null(_output.Obstacle);

@@ -50,7 +50,7 @@ public sealed class ReuseIndexTests : IDisposable
         var found = Assert.Single(_folder.Trained.Find(_later, _trial, []));
         new CheckpointFolder(_folder.Options.GetTrialFolders(_earlier).Checkpoints).Delete("step-000100-e4");
         Assert.Null(await Take(_trial, found));
-        Assert.Empty(new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints).Names());
+        Assert.Empty(new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints).ListNames());
 
         Directory.Delete(_folder.Options.GetSweepFolder(_earlier.Sweep), recursive: true);
         Assert.Empty(_folder.Trained.Find(_later, _trial, []));
@@ -90,7 +90,7 @@ public sealed class ReuseIndexTests : IDisposable
     {
         var order = new TrialOrder(1, TrialHash.Of(trial), trial, new Resources(), false, []);
         var reusable = ResultReuse.Choose(trial, found, TrainedFolder.Hardware, new TrialData("images", test))!;
-        return _folder.Trained.Take(_later, order, 1, reusable);
+        return _folder.Trained.CopyResults(_later, order, 1, reusable);
     }
 
     private void Write(int step) => _folder.Write(_earlier, _trial, step);

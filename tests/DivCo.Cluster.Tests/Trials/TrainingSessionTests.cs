@@ -40,7 +40,7 @@ public sealed class TrainingSessionTests
         public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit) => new MemoryStream();
 
         public DeviceExit Execute(
-            QuorumAction deed,
+            QuorumAction action,
             Prepare assignment,
             Func<bool> stopRequested,
             CancellationToken abort

@@ -59,7 +59,7 @@ public sealed class TrialGrainTests
                     GatewayPort = ports[1],
                 }
             );
-            new RecordsPlace(Path.Combine(folder, "data")).AddTo(silo);
+            new StorageLocation(Path.Combine(folder, "data")).AddTo(silo);
             silo.Services.AddPlacementDirector<DevicePlacement, DevicePlacementDirector>();
             silo.Services.AddSingleton<ActiveSilos>()
                 .AddSingleton(

@@ -15,7 +15,7 @@ public sealed class PeerHealthTests
         Failure: null,
         Left: false,
         Due: 1,
-        SinceHeard: TimeSpan.FromSeconds(1),
+        SinceLastSeen: TimeSpan.FromSeconds(1),
         SinceJoin: TimeSpan.FromSeconds(100),
         SinceStart: TimeSpan.FromSeconds(10),
         Unread: false
@@ -27,16 +27,16 @@ public sealed class PeerHealthTests
 
     [Fact]
     public void A_silent_peer_is_lost() =>
-        AssertLost("silent for 5 s", Well with { SinceHeard = TimeSpan.FromSeconds(5.1) });
+        AssertLost("silent for 5 s", Well with { SinceLastSeen = TimeSpan.FromSeconds(5.1) });
 
     [Fact]
     public void A_silent_peer_is_lost_even_if_it_owes_nothing() =>
-        AssertLost("silent for 5 s", Well with { SinceHeard = TimeSpan.FromSeconds(5.1), Due = 0 });
+        AssertLost("silent for 5 s", Well with { SinceLastSeen = TimeSpan.FromSeconds(5.1), Due = 0 });
 
     [Fact]
     public void A_stream_that_this_rank_does_not_read_cannot_be_silent() =>
         Assert.Null(
-            PeerHealth.Check(Well with { SinceHeard = TimeSpan.FromSeconds(50), Unread = true }, Timeouts).Lost
+            PeerHealth.Check(Well with { SinceLastSeen = TimeSpan.FromSeconds(50), Unread = true }, Timeouts).Lost
         );
 
     [Fact]
@@ -44,9 +44,9 @@ public sealed class PeerHealthTests
     {
         Assert.Equal(
             (null, TimeSpan.FromSeconds(20)),
-            PeerHealth.Check(Well with { SinceHeard = null, SinceJoin = TimeSpan.FromSeconds(40) }, Timeouts)
+            PeerHealth.Check(Well with { SinceLastSeen = null, SinceJoin = TimeSpan.FromSeconds(40) }, Timeouts)
         );
-        AssertLost("not joined within 60 s", Well with { SinceHeard = null, SinceJoin = TimeSpan.FromSeconds(61) });
+        AssertLost("not joined within 60 s", Well with { SinceLastSeen = null, SinceJoin = TimeSpan.FromSeconds(61) });
     }
 
     [Fact]
@@ -54,7 +54,9 @@ public sealed class PeerHealthTests
     {
         AssertLost("left the quorum", Well with { Left = true });
         Assert.Null(
-            PeerHealth.Check(Well with { Left = true, Due = 0, SinceHeard = TimeSpan.FromSeconds(50) }, Timeouts).Lost
+            PeerHealth
+                .Check(Well with { Left = true, Due = 0, SinceLastSeen = TimeSpan.FromSeconds(50) }, Timeouts)
+                .Lost
         );
     }
 

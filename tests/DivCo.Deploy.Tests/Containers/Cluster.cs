@@ -86,7 +86,7 @@ public sealed class Cluster : IAsyncDisposable
 
     private async Task<IReadOnlyDictionary<string, IDictionary<string, byte[]>>> MakeSecrets()
     {
-        await Kubectl.MustBeThere();
+        await Kubectl.SkipIfMissing();
         using var script = new DivcoProcess(
             "secrets",
             Source.PathOf("deploy/kubernetes/secrets"),
@@ -94,7 +94,7 @@ public sealed class Cluster : IAsyncDisposable
             new Dictionary<string, string>(),
             Folder
         );
-        Assert.True(await script.Exit() == 0, $"{script}");
+        Assert.True(await script.WaitForExit() == 0, $"{script}");
         Token = script.Errors.Lines.Single(line => line.StartsWith("divco_", StringComparison.Ordinal));
         return KubernetesYaml
             .LoadAllFromString(script.Output.Text, strict: true)

@@ -15,7 +15,7 @@ public sealed class ConfigurationTests(Cluster cluster) : IClassFixture<Cluster>
         {
             var pod = await cluster.Pod(overlay, workload.Component);
             var process = pod.Start("--print-config");
-            Assert.True(await process.Exit() == 0, $"{process}");
+            Assert.True(await process.WaitForExit() == 0, $"{process}");
             var settings = process
                 .Output.Lines.Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))
                 .ToDictionary(words => words[0], words => words[1]);

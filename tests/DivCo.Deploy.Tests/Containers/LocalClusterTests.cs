@@ -69,7 +69,7 @@ public sealed class LocalClusterTests
                     var pod = await cluster.Pod(overlay, component, ordinal);
                     var process = pod.Start();
                     var container = pod.Workload.Container;
-                    var patience = TimeSpan.FromSeconds(
+                    var timeout = TimeSpan.FromSeconds(
                         container.StartupProbe.PeriodSeconds!.Value * container.StartupProbe.FailureThreshold!.Value
                     );
                     foreach (
@@ -84,7 +84,7 @@ public sealed class LocalClusterTests
                                 process.HasExited ? throw new InvalidOperationException($"{process}")
                                 : (answer = await pod.Probe(probe)) is null ? "it did"
                                 : null,
-                            patience,
+                            timeout,
                             () => $"{answer}; {process}",
                             TimeSpan.FromMilliseconds(250)
                         );
@@ -107,7 +107,7 @@ public sealed class LocalClusterTests
             ["DIVCO_TOKEN"] = cluster.Token,
         };
         var process = cluster.Start($"divco {arguments[0]}", Installation.Divco, arguments, environment);
-        Assert.True(await process.Exit(Deadline.Training) == 0, $"{process}");
+        Assert.True(await process.WaitForExit(Deadline.Training) == 0, $"{process}");
         return process;
     }
 }

@@ -15,7 +15,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
         File.Delete(pod.PathOf("/etc/divco/access/tokens"));
         File.Delete(pod.PathOf("/etc/divco/redis/password"));
         var process = pod.Start();
-        Assert.Equal(2, await process.Exit());
+        Assert.Equal(2, await process.WaitForExit());
         Assert.Contains("/etc/divco/access/tokens", process.Errors.Text, StringComparison.Ordinal);
         Assert.Contains("'divco token' creates a token file", process.Errors.Text, StringComparison.Ordinal);
         Assert.Contains("/etc/divco/redis/password", process.Errors.Text, StringComparison.Ordinal);
@@ -27,7 +27,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
         var pod = await cluster.Pod(await Overlay.Render("gpu"), "control", ordinal: 1);
         File.Delete(pod.PathOf("/etc/divco/tls/silo.crt"));
         var process = pod.Start();
-        Assert.Equal(2, await process.Exit());
+        Assert.Equal(2, await process.WaitForExit());
         Assert.Contains("/etc/divco/tls/silo.crt", process.Errors.Text, StringComparison.Ordinal);
         Assert.Contains("'divco certs' creates", process.Errors.Text, StringComparison.Ordinal);
     }
@@ -37,7 +37,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
     {
         var pod = await cluster.Pod(await Overlay.Render("gpu"), "worker", ordinal: 1);
         var process = pod.Start();
-        Assert.Equal(2, await process.Exit());
+        Assert.Equal(2, await process.WaitForExit());
         Assert.Contains("--devices cuda:all: there is no NVIDIA driver", process.Errors.Text, StringComparison.Ordinal);
         Assert.Contains("the limit nvidia.com/gpu of a pod", process.Errors.Text, StringComparison.Ordinal);
     }

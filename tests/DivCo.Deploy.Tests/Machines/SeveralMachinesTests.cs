@@ -82,7 +82,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     public async Task Systemd_accepts_the_unit(string server)
     {
         const string Program = "/usr/bin/systemd-analyze";
-        Tool.MustBeThere(File.Exists(Program) ? null : $"{Program} is not installed (Debian: systemd)");
+        Tool.SkipIfMissing(File.Exists(Program) ? null : $"{Program} is not installed (Debian: systemd)");
         var unit = Path.Combine(_root, $"divco-server@{server}.service");
         var text = Source.Read($"{Folder}/divco-server@.service");
         await File.WriteAllTextAsync(
@@ -91,7 +91,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
             TestContext.Current.CancellationToken
         );
         using var check = Start(Program, "verify", "--man=no", unit);
-        Assert.True(await check.Exit() == 0, $"{check}");
+        Assert.True(await check.WaitForExit() == 0, $"{check}");
         Assert.DoesNotContain(check.Errors.Lines, line => line.Contains("divco", StringComparison.Ordinal));
     }
 
@@ -99,7 +99,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     public async Task Every_option_and_variable_exists()
     {
         using var help = Start(Installation.Server, "--help");
-        Assert.Equal(0, await help.Exit());
+        Assert.Equal(0, await help.WaitForExit());
         var settings = Option()
             .Matches(help.Output.Text)
             .Select(option => $"DIVCO_SERVER_{option.Value[2..].Replace('-', '_').ToUpperInvariant()}")
@@ -166,7 +166,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
             ask get word
             """;
         using var commands = Start("bash", "-c", script);
-        Assert.True(await commands.Exit() == 0, $"{commands}");
+        Assert.True(await commands.WaitForExit() == 0, $"{commands}");
         Assert.Contains("has no sweeps", commands.Output.Text, StringComparison.Ordinal);
         Assert.Equal("kept", commands.Output.Lines[^1]);
         Assert.All(Port().Matches(commands.Output.Text), setting =>

@@ -46,7 +46,7 @@ public sealed class SecretTests(Cluster cluster) : IClassFixture<Cluster>
             new Dictionary<string, string>(),
             cluster.Folder
         );
-        Assert.True(await script.Exit() == 0, $"{script}");
+        Assert.True(await script.WaitForExit() == 0, $"{script}");
         Assert.Single(script.Errors.Lines, line => line.StartsWith("divco_", StringComparison.Ordinal));
         Assert.Contains("alice already has a token", script.Errors.Text, StringComparison.Ordinal);
         Assert.Equal(

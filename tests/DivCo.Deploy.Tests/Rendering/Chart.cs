@@ -8,9 +8,9 @@ internal static class Chart
     /// <summary>Renders the chart with <c>helm template</c>.</summary>
     public static async Task<Overlay> Render(string nameSpace, params string[] values)
     {
-        await Kubectl.MustBeThere();
+        await Kubectl.SkipIfMissing();
         var folder = await _folder.Value;
-        Tool.MustBeThere(await FindImpediment());
+        Tool.SkipIfMissing(await FindSkipReason());
         return new Overlay(
             await Tool.Run(
                 "helm",
@@ -33,7 +33,7 @@ internal static class Chart
         return folder;
     }
 
-    private static async Task<string?> FindImpediment()
+    private static async Task<string?> FindSkipReason()
     {
         try
         {

@@ -6,13 +6,13 @@ namespace DivCo.Deploy.Tests.Rendering;
 internal static class Kubectl
 {
     private static readonly Version _oldest = new(1, 27);
-    private static readonly Lazy<Task<string?>> _impediment = new(Look);
+    private static readonly Lazy<Task<string?>> _skipReason = new(FindSkipReason);
 
-    public static async Task MustBeThere() => Tool.MustBeThere(await _impediment.Value);
+    public static async Task SkipIfMissing() => Tool.SkipIfMissing(await _skipReason.Value);
 
     public static Task<string> Kustomize(string folder) => Tool.Run("kubectl", ["kustomize", folder]);
 
-    private static async Task<string?> Look()
+    private static async Task<string?> FindSkipReason()
     {
         try
         {

@@ -46,7 +46,7 @@ internal sealed class Overlay
     /// <param name="setting">Additional line of the kustomization. Used only if the name includes a component.</param>
     public static async Task<Overlay> Render(string name, string setting = "")
     {
-        await Kubectl.MustBeThere();
+        await Kubectl.SkipIfMissing();
         return await _rendered
             .GetOrAdd((name, setting), _ => new Lazy<Task<Overlay>>(() => RenderNow(name, setting)))
             .Value;
@@ -68,7 +68,7 @@ internal sealed class Overlay
     /// <param name="kustomization">Content of the kustomization. Its paths are relative to the root of the repository.</param>
     public static async Task<Overlay> RenderOwn(string kustomization)
     {
-        await Kubectl.MustBeThere();
+        await Kubectl.SkipIfMissing();
         var folder = Directory.CreateTempSubdirectory("divco-overlay-").FullName;
         try
         {

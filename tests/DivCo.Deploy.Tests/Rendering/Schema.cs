@@ -3,7 +3,7 @@ namespace DivCo.Deploy.Tests.Rendering;
 /// <summary>Kubernetes' published schemas, from an npm package.</summary>
 internal static class Schema
 {
-    private static readonly Lazy<Task<string?>> _impediment = new(Install);
+    private static readonly Lazy<Task<string?>> _skipReason = new(Install);
 
     private static string Folder => Source.PathOf("tests/DivCo.Deploy.Tests/Schemas");
 
@@ -11,7 +11,7 @@ internal static class Schema
     /// <exception cref="InvalidOperationException">A document doesn't match its schema.</exception>
     public static async Task<string> Check(string yaml)
     {
-        Tool.MustBeThere(await _impediment.Value);
+        Tool.SkipIfMissing(await _skipReason.Value);
         return await Tool.Run("node", ["check.mjs"], yaml, Folder);
     }
 

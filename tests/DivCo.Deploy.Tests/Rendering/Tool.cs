@@ -5,7 +5,7 @@ namespace DivCo.Deploy.Tests.Rendering;
 /// <summary>External programs that the tests need. If a program is missing, the test is skipped, or fails if CI=true.</summary>
 internal static class Tool
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
 
     /// <exception cref="InvalidOperationException">
     /// The program is missing or its exit code isn't 0. The exception's message contains the program's output.
@@ -24,7 +24,7 @@ internal static class Tool
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        using var deadline = new CancellationTokenSource(_patience);
+        using var deadline = new CancellationTokenSource(_timeout);
         using var process = Start(start);
         var errors = process.StandardError.ReadToEndAsync(deadline.Token);
         var output = process.StandardOutput.ReadToEndAsync(deadline.Token);
@@ -38,7 +38,7 @@ internal static class Tool
         {
             process.Kill(entireProcessTree: true);
             throw new InvalidOperationException(
-                $"{program} {string.Join(' ', arguments)}: has not ended within {_patience}"
+                $"{program} {string.Join(' ', arguments)}: has not ended within {_timeout}"
             );
         }
 
@@ -50,12 +50,12 @@ internal static class Tool
     }
 
     /// <summary>Skips the running test for the given reason, or fails it if CI=true. Does nothing if the reason is null.</summary>
-    public static void MustBeThere(string? impediment)
+    public static void SkipIfMissing(string? skipReason)
     {
-        if (impediment is not null)
+        if (skipReason is not null)
         {
-            Assert.True(Environment.GetEnvironmentVariable("CI") != "true", impediment);
-            Assert.Skip(impediment);
+            Assert.True(Environment.GetEnvironmentVariable("CI") != "true", skipReason);
+            Assert.Skip(skipReason);
         }
     }
 

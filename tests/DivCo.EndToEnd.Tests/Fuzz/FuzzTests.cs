@@ -26,11 +26,12 @@ public sealed partial class FuzzTests
     ];
 
     [Fact]
-    public Task A_sample_of_hostile_requests_does_no_harm() => Assault(requests: 2000, connections: 100, streams: 600);
+    public Task A_sample_of_hostile_requests_does_no_harm() =>
+        SendHostileRequests(requests: 2000, connections: 100, streams: 600);
 
     [Fact(Explicit = true)]
     public Task A_hundred_thousand_hostile_requests_and_thousands_of_idle_streams_do_no_harm() =>
-        Assault(requests: 100_000, connections: 1500, streams: 4000);
+        SendHostileRequests(requests: 100_000, connections: 1500, streams: 4000);
 
     /// <summary>Sends 256 MiB as a small compressed message. The server must refuse it, or stop unpacking once the message is too large.</summary>
     [Fact]
@@ -67,13 +68,13 @@ public sealed partial class FuzzTests
         }
 
         var grown = Memory(server, "VmHWM") - before;
-        Say(
+        Log(
             $"{packed.Length >> 10} KiB, sent to {Target.Api.Count + Target.Exchange.Count} methods, took {grown >> 20} MiB"
         );
         Assert.InRange(grown, 0, MayGrow / 2);
     }
 
-    private static async Task Assault(int requests, int connections, int streams)
+    private static async Task SendHostileRequests(int requests, int connections, int streams)
     {
         await using var scenario = new Scenario();
         var tokens = scenario.Write(
@@ -89,7 +90,7 @@ public sealed partial class FuzzTests
 
         await Mutated(api, exchange, requests / 20);
         var before = Memory(server);
-        Say($"resident after the first {requests / 20} requests: {before >> 20} MiB");
+        Log($"resident after the first {requests / 20} requests: {before >> 20} MiB");
         await Step(server, api, $"{requests} mutated and random requests", () => Mutated(api, exchange, requests));
         await Step(server, api, $"{connections} connections of garbage", () => Garbage(server, connections));
         await Step(server, api, "oversize messages", () => Oversize(api, exchange));
@@ -98,10 +99,10 @@ public sealed partial class FuzzTests
         );
         await Step(server, api, "slow writers", () => SlowWriters(server, connections / 4));
         var after = Memory(server);
-        Say(
+        Log(
             $"logged: {string.Join(", ", server.Process.Errors.Lines.Select(line => Fault().Match(line)).Where(fault => fault.Success).CountBy(fault => fault.Value).Select(fault => $"{fault.Value} x {fault.Key}"))}"
         );
-        Say(
+        Log(
             $"resident: {before >> 20} MiB before, {after >> 20} MiB after, {Memory(server, "VmHWM") >> 20} MiB at most"
         );
         Assert.True(after - before < MayGrow, $"{before} bytes before, {after} after");
@@ -113,7 +114,7 @@ public sealed partial class FuzzTests
     {
         var started = Stopwatch.GetTimestamp();
         var outcomes = await step();
-        Say(
+        Log(
             $"{what}: {outcomes} ({Stopwatch.GetElapsedTime(started).TotalSeconds:0} s; resident {Memory(server) >> 20} MiB)"
         );
         Assert.False(server.Process.HasExited, $"{server.Process}");
@@ -212,9 +213,9 @@ public sealed partial class FuzzTests
             {
                 await stream.WriteAsync(body);
                 socket.Client.Shutdown(SocketShutdown.Send);
-                using var patience = new CancellationTokenSource(Deadline.Soon);
+                using var timeout = new CancellationTokenSource(Deadline.Soon);
                 var answer = new byte[4096];
-                while (await stream.ReadAsync(answer, patience.Token) > 0)
+                while (await stream.ReadAsync(answer, timeout.Token) > 0)
                 {
                     // Ignore what the server still sends, such as GOAWAY frames.
                 }
@@ -301,7 +302,7 @@ public sealed partial class FuzzTests
             );
         }
 
-        Say(
+        Log(
             $"meanwhile, with {open.Count(stream => stream is not null)} streams begun: resident {Memory(server) >> 20} MiB"
         );
         var answer = await api.Send(Target.Api[2].Method, _tokens[1], [0, 0, 0, 0, 0], timeout: "10S");
@@ -373,5 +374,5 @@ public sealed partial class FuzzTests
     [GeneratedRegex(@"(?<=fail: .*)\b[A-Za-z.]+Exception: .{0,60}")]
     private static partial Regex Fault();
 
-    private static void Say(string line) => TestContext.Current.TestOutputHelper?.WriteLine(line);
+    private static void Log(string line) => TestContext.Current.TestOutputHelper?.WriteLine(line);
 }

@@ -7,7 +7,7 @@ namespace DivCo.EndToEnd.Tests.Fuzz;
 /// <param name="key">Token for all requests. If null, each call passes its own token.</param>
 internal sealed class RawGrpc(Uri address, string? key = null) : IDisposable
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     private readonly HttpClient _http = new(new SocketsHttpHandler { EnableMultipleHttp2Connections = true })
     {
@@ -26,7 +26,7 @@ internal sealed class RawGrpc(Uri address, string? key = null) : IDisposable
         string? encoding = null
     )
     {
-        using var patience = new CancellationTokenSource(_patience);
+        using var deadline = new CancellationTokenSource(_timeout);
         try
         {
             using var request = Request(method, key ?? token, new ByteArrayContent(body));
@@ -39,13 +39,13 @@ internal sealed class RawGrpc(Uri address, string? key = null) : IDisposable
             using var response = await _http.SendAsync(
                 request,
                 HttpCompletionOption.ResponseContentRead,
-                patience.Token
+                deadline.Token
             );
             return StatusOf(response);
         }
         catch (OperationCanceledException)
         {
-            return $"no answer within {_patience}";
+            return $"no answer within {_timeout}";
         }
         catch (HttpRequestException e)
         {

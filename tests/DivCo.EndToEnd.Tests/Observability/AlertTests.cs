@@ -11,10 +11,10 @@ public sealed partial class AlertTests
     [Trait("speed", "long")]
     public async Task Each_failure_of_a_cluster_fires_its_own_alert_and_no_other()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         Assert.SkipWhen(
-            Prometheus.Impediment() is not null && Environment.GetEnvironmentVariable("CI") != "true",
-            Prometheus.Impediment() ?? ""
+            Prometheus.FindSkipReason() is not null && Environment.GetEnvironmentVariable("CI") != "true",
+            Prometheus.FindSkipReason() ?? ""
         );
         await using var scenario = new Scenario();
         using var disk = SmallDisk.Mount(scenario.Results);
@@ -33,7 +33,7 @@ public sealed partial class AlertTests
             await prometheus.Answers("divco_server_ready == 1") == 2 ? "ready" : null
         );
         var sweep = await scenario.Submit(Specs.Tiny(steps: 100_000, every: 50), "--id", "watched");
-        await sweep.HasCheckpoint(50);
+        await sweep.WaitForCheckpoint(50);
         await Fires();
 
         await redis.Kill();

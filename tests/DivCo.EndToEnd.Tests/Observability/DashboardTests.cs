@@ -12,7 +12,7 @@ public sealed partial class DashboardTests
     [Fact]
     public async Task Every_panel_and_every_recording_rule_has_data_from_a_run_of_two_processes()
     {
-        SkipWhere(Prometheus.Impediment());
+        SkipWhere(Prometheus.FindSkipReason());
         await using var scenario = new Scenario();
         scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
         string[] tls = ["--tls", await scenario.Secure("submitter"), "--tokens", scenario.TokenFile()];
@@ -66,7 +66,7 @@ public sealed partial class DashboardTests
                 ),
             ]
         );
-        Assert.True(await tool.Exit() == 0, $"{tool}");
+        Assert.True(await tool.WaitForExit() == 0, $"{tool}");
 
         var cases = File.ReadAllText(Path.Combine(prometheus, "tests", "alerts.yaml"));
         Assert.All(Alert().Matches(File.ReadAllText(Path.Combine(prometheus, "alerts.yaml"))), alert =>
@@ -84,7 +84,7 @@ public sealed partial class DashboardTests
         SkipWhere(File.Exists(Python) ? null : $"{Python} is not installed (Debian: python3)");
         await using var scenario = new Scenario();
         var check = scenario.Start("dashboards", Python, [Path.Combine(_folder, "dashboards"), "--check"]);
-        Assert.True(await check.Exit() == 0, $"{check}");
+        Assert.True(await check.WaitForExit() == 0, $"{check}");
     }
 
     private const string Spec = """
@@ -156,8 +156,8 @@ public sealed partial class DashboardTests
     }
 
     /// <summary>Skips the test if there is an impediment, unless CI=true.</summary>
-    private static void SkipWhere(string? impediment) =>
-        Assert.SkipWhen(impediment is not null && Environment.GetEnvironmentVariable("CI") != "true", impediment ?? "");
+    private static void SkipWhere(string? skipReason) =>
+        Assert.SkipWhen(skipReason is not null && Environment.GetEnvironmentVariable("CI") != "true", skipReason ?? "");
 
     [GeneratedRegex(@"- alert: (\w+)")]
     private static partial Regex Alert();

@@ -13,7 +13,7 @@ internal sealed class Prometheus : IDisposable
     private Prometheus(Uri address) => _http = new HttpClient { BaseAddress = address };
 
     /// <summary>Returns the reason why Prometheus can't be started here. Null if it can.</summary>
-    public static string? Impediment() =>
+    public static string? FindSkipReason() =>
         File.Exists(Executable) ? null : $"{Executable} is not installed (Debian: prometheus)";
 
     /// <param name="rules">Folder with recording.yaml and alerts.yaml.</param>

@@ -20,7 +20,7 @@ public sealed class TraceTests
         await scenario.Server("south", options: ["--role", "silo"]);
         await scenario.Server("gate", options: ["--role", "gateway"]);
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "traced");
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
 
         // The trace continues through five processes and three stored records. Each span must be a child of the span that caused it.
         await Deadline.Until(
@@ -64,7 +64,7 @@ public sealed class TraceTests
                 log.TraceId == submit.TraceId && log.Body.Contains("{Trial} epoch {Epoch}", StringComparison.Ordinal)
             )
         );
-        Assert.Contains(scenario.Said("north"), line =>
+        Assert.Contains(scenario.ErrorLines("north"), line =>
             line.EndsWith($"trace={submit.TraceId}", StringComparison.Ordinal)
         );
         var logs = await scenario.Run("logs", "traced/0", "--follow");

@@ -13,10 +13,10 @@ internal static class Deadline
 
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Calls <paramref name="look"/> repeatedly until it returns a value other than null.</summary>
+    /// <summary>Calls <paramref name="poll"/> repeatedly until it returns a value other than null.</summary>
     public static async Task<T> Until<T>(
         string what,
-        Func<Task<T?>> look,
+        Func<Task<T?>> poll,
         TimeSpan? within = null,
         Func<string>? instead = null,
         TimeSpan? period = null
@@ -25,7 +25,7 @@ internal static class Deadline
     {
         var started = Stopwatch.GetTimestamp();
         using var timer = new PeriodicTimer(period ?? _period);
-        while (await look() is var seen)
+        while (await poll() is var seen)
         {
             if (seen is not null)
             {

@@ -62,7 +62,7 @@ internal sealed class DivcoProcess : IDisposable
     /// <summary>
     /// Waits for the end of the process and of its output. Returns the exit code, or 128 plus the number of the signal that ended the process.
     /// </summary>
-    public async Task<int> Exit(TimeSpan? within = null)
+    public async Task<int> WaitForExit(TimeSpan? within = null)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         deadline.CancelAfter(within ?? Deadline.Soon);
@@ -77,11 +77,11 @@ internal sealed class DivcoProcess : IDisposable
         }
     }
 
-    /// <summary>Waits for a line of standard output or error that contains <paramref name="words"/>, and returns it.</summary>
-    public Task<string> Says(string words, TimeSpan? within = null) =>
+    /// <summary>Waits for a line of standard output or error that contains <paramref name="text"/>, and returns it.</summary>
+    public Task<string> WaitForLine(string text, TimeSpan? within = null) =>
         Deadline.Until(
-            $"{Name} to say '{words}'",
-            () => Task.FromResult(Find(words) ?? (HasExited ? Find(words) ?? throw Ended(words) : null)),
+            $"{Name} to say '{text}'",
+            () => Task.FromResult(Find(text) ?? (HasExited ? Find(text) ?? throw Ended(text) : null)),
             within,
             ToString
         );
@@ -99,8 +99,8 @@ internal sealed class DivcoProcess : IDisposable
         _process.Dispose();
     }
 
-    private string? Find(string words) =>
-        Output.Lines.Concat(Errors.Lines).FirstOrDefault(line => line.Contains(words, StringComparison.Ordinal));
+    private string? Find(string text) =>
+        Output.Lines.Concat(Errors.Lines).FirstOrDefault(line => line.Contains(text, StringComparison.Ordinal));
 
-    private InvalidOperationException Ended(string words) => new($"{Name} ended without saying '{words}'. {this}");
+    private InvalidOperationException Ended(string text) => new($"{Name} ended without saying '{text}'. {this}");
 }

@@ -8,10 +8,10 @@ public sealed class DivcoProcessTests
     {
         await using var scenario = new Scenario();
         var shell = Shell(scenario, "echo out; echo err >&2; exit 7");
-        Assert.Equal(7, await shell.Exit());
+        Assert.Equal(7, await shell.WaitForExit());
         Assert.Equal(["out"], shell.Output.Lines);
         Assert.Equal(["err"], shell.Errors.Lines);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => shell.Says("never said"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => shell.WaitForLine("never said"));
     }
 
     [Fact]
@@ -22,13 +22,13 @@ public sealed class DivcoProcessTests
             scenario,
             "trap 'echo asked to end; exit 3' TERM; echo started; while true; do read -t 0.05 x < /dev/zero; done"
         );
-        await shell.Says("started");
+        await shell.WaitForLine("started");
         shell.Send(Signal.Stop);
         await Deadline.Until("the pause", () => State(shell.Id) == 'T');
         shell.Send(Signal.Continue);
         shell.Send(Signal.Terminate);
-        Assert.Equal(3, await shell.Exit());
-        await shell.Says("asked to end");
+        Assert.Equal(3, await shell.WaitForExit());
+        await shell.WaitForLine("asked to end");
     }
 
     [Fact]
@@ -36,9 +36,9 @@ public sealed class DivcoProcessTests
     {
         await using var scenario = new Scenario();
         var shell = Shell(scenario, "trap 'echo never' TERM EXIT; echo started; exec sleep 1000");
-        await shell.Says("started");
+        await shell.WaitForLine("started");
         await shell.Kill();
-        Assert.Equal(137, await shell.Exit());
+        Assert.Equal(137, await shell.WaitForExit());
         Assert.Equal(["started"], shell.Output.Lines);
     }
 
@@ -47,7 +47,7 @@ public sealed class DivcoProcessTests
     {
         var scenario = new Scenario();
         var parent = Shell(scenario, "sleep 1000 & echo started; wait");
-        await parent.Says("started");
+        await parent.WaitForLine("started");
         await Deadline.Until("the child", () => scenario.Processes.Running("sleep", "1000").Count == 1);
         await parent.Kill();
         Assert.Single(scenario.Processes.Running("sleep"));
@@ -62,8 +62,8 @@ public sealed class DivcoProcessTests
     {
         await using var scenario = new Scenario();
         var shell = Shell(scenario, "echo something else; exec sleep 1000");
-        await shell.Says("something else");
-        var failure = await Assert.ThrowsAsync<TimeoutException>(() => shell.Says("ready", TimeSpan.Zero));
+        await shell.WaitForLine("something else");
+        var failure = await Assert.ThrowsAsync<TimeoutException>(() => shell.WaitForLine("ready", TimeSpan.Zero));
         Assert.Contains("shell to say 'ready'", failure.Message, StringComparison.Ordinal);
         Assert.Contains("something else", failure.Message, StringComparison.Ordinal);
     }

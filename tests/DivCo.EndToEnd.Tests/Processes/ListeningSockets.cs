@@ -11,7 +11,7 @@ internal static class ListeningSockets
         State = 3,
         Inode = 9;
 
-    public static IReadOnlyList<IPEndPoint> Of(int process)
+    public static IReadOnlyList<IPEndPoint> List(int process)
     {
         var sockets = Directory
             .EnumerateFileSystemEntries($"/proc/{process}/fd")

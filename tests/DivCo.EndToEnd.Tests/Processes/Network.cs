@@ -29,12 +29,12 @@ internal sealed class Network : IDisposable
             throw new InvalidOperationException(refusal);
         }
 
-        Do("address", "add", $"{AddressOf(1)}/24", "dev", Bridge(_number));
-        Do("link", "set", Bridge(_number), "up");
+        RunIp("address", "add", $"{AddressOf(1)}/24", "dev", Bridge(_number));
+        RunIp("link", "set", Bridge(_number), "up");
     }
 
     /// <summary>Returns the reason why this machine can't create a network. Null if it can.</summary>
-    public static string? Impediment()
+    public static string? FindSkipReason()
     {
         if (!Environment.IsPrivilegedProcess)
         {
@@ -74,7 +74,7 @@ internal sealed class Network : IDisposable
         TryRun(Ip, ["link", "delete", Bridge(_number)]);
     }
 
-    internal static void Do(params string[] arguments) => Run(Ip, arguments);
+    internal static void RunIp(params string[] arguments) => Run(Ip, arguments);
 
     internal static void Run(string program, params string[] arguments)
     {
@@ -88,11 +88,11 @@ internal sealed class Network : IDisposable
     private static string TryRun(string program, string[] arguments)
     {
         using var process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true })!;
-        var said = process.StandardError.ReadToEnd().Trim();
+        var stderr = process.StandardError.ReadToEnd().Trim();
         process.WaitForExit();
         return process.ExitCode == 0
             ? ""
-            : $"{program} {string.Join(' ', arguments)}: {said} (exit code {process.ExitCode})";
+            : $"{program} {string.Join(' ', arguments)}: {stderr} (exit code {process.ExitCode})";
     }
 
     private static string Bridge(int number) => $"divco{number}";

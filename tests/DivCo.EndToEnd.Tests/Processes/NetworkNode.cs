@@ -16,9 +16,9 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
 
     public void Create()
     {
-        Network.Do("netns", "add", @namespace);
-        Network.Do("link", "add", cable, "type", "veth", "peer", "name", Inner, "netns", @namespace);
-        Network.Do("link", "set", cable, "master", bridge, "up");
+        Network.RunIp("netns", "add", @namespace);
+        Network.RunIp("link", "add", cable, "type", "veth", "peer", "name", Inner, "netns", @namespace);
+        Network.RunIp("link", "set", cable, "master", bridge, "up");
         Inside("link", "set", "lo", "up");
         Inside("address", "add", $"{address}/24", "dev", Inner);
         Inside("link", "set", Inner, "up");
@@ -30,12 +30,12 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
     public void Isolate()
     {
         IsIsolated = true;
-        Network.Do("link", "set", cable, "nomaster");
+        Network.RunIp("link", "set", cable, "nomaster");
     }
 
     public void Rejoin()
     {
-        Network.Do("link", "set", cable, "master", bridge);
+        Network.RunIp("link", "set", cable, "master", bridge);
         IsIsolated = false;
     }
 
@@ -47,8 +47,8 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
     {
         string[] limit = ["root", "tbf", "rate", $"{kilobitsPerSecond}kbit", "burst", "4kb", "latency", "400ms"];
         Network.Run("tc", ["qdisc", "replace", "dev", cable, .. limit]);
-        Network.Do(["netns", "exec", @namespace, "tc", "qdisc", "replace", "dev", Inner, .. limit]);
+        Network.RunIp(["netns", "exec", @namespace, "tc", "qdisc", "replace", "dev", Inner, .. limit]);
     }
 
-    private void Inside(params string[] arguments) => Network.Do(["-n", @namespace, .. arguments]);
+    private void Inside(params string[] arguments) => Network.RunIp(["-n", @namespace, .. arguments]);
 }

@@ -21,14 +21,14 @@ internal sealed class Redis
     private string Files => Path.Combine(_scenario.Folder, "appendonlydir");
 
     /// <summary>Returns the reason why Redis can't be started here. Null if it can.</summary>
-    public static string? Impediment() =>
+    public static string? FindSkipReason() =>
         File.Exists(Executable) ? null : $"{Executable} is not installed (Debian: redis-server)";
 
     /// <summary>Skips the test if Redis isn't installed, unless CI=true.</summary>
-    public static void MustBeThere() =>
+    public static void SkipIfMissing() =>
         Assert.SkipWhen(
-            Impediment() is not null && Environment.GetEnvironmentVariable("CI") != "true",
-            Impediment() ?? ""
+            FindSkipReason() is not null && Environment.GetEnvironmentVariable("CI") != "true",
+            FindSkipReason() ?? ""
         );
 
     /// <param name="options">Additional options of redis-server. The folder, the port and the
@@ -53,7 +53,7 @@ internal sealed class Redis
     }
 
     /// <summary>Sends a command whose answer is a number or a word, and returns the answer.</summary>
-    public async Task<string> Ask(string command)
+    public async Task<string> Execute(string command)
     {
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, _port, TestContext.Current.CancellationToken);
@@ -64,14 +64,14 @@ internal sealed class Redis
     }
 
     /// <summary>Restarts Redis without any records, as if its disk had been lost. <see cref="RestoreBackup"/> brings the records back.</summary>
-    public async Task Lose()
+    public async Task RestartEmpty()
     {
         await Kill();
         Directory.Move(Files, Files + ".backup");
         await StartAgain();
     }
 
-    /// <summary>Restarts Redis with the records that <see cref="Lose"/> removed.</summary>
+    /// <summary>Restarts Redis with the records that <see cref="RestartEmpty"/> removed.</summary>
     public async Task RestoreBackup()
     {
         await Kill();
@@ -83,7 +83,7 @@ internal sealed class Redis
     /// <summary>
     /// Simulates a power failure. Redis writes its file to disk once per second, so it restarts without the changes of the last second.
     /// </summary>
-    public async Task ForgetLastSecond()
+    public async Task SimulatePowerFailure()
     {
         var (file, length) = Journal();
         await Task.Delay(TimeSpan.FromSeconds(1), TestContext.Current.CancellationToken);

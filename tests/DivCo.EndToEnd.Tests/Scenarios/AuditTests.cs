@@ -35,9 +35,9 @@ public sealed class AuditTests
         await using var scenario = new Scenario();
         await Start(scenario, $"device={device},{flip}");
         var sweep = await scenario.Submit(Spec("{workers: 3, elastic: {min: 1, max: 3}", rate), "--id", "flipped");
-        var ended = await sweep.Succeeds();
+        var ended = await sweep.WaitForSuccess();
 
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(ended));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(ended));
         Assert.True(ended.Status.Trials.Single().Epoch > 1, "The quorum kept the faulty device.");
         var quarantine = Assert.Single(await Quarantined(scenario));
         Assert.Equal((device, "flipped/0"), (quarantine.Id, quarantine.Quarantine.TrialId));
@@ -53,7 +53,7 @@ public sealed class AuditTests
         await using var scenario = new Scenario();
         await Start(scenario, "device=south/cpu0,update=9,shard=3");
         var sweep = await scenario.Submit(Spec("{workers: 3", "1.0"), "--id", "waits");
-        var waiting = await sweep.Becomes("wait for a device", it =>
+        var waiting = await sweep.WaitUntil("wait for a device", it =>
             it.Status.Trials is [{ } trial]
             && trial.Reason.Contains("2 can take part, at least 3 are needed", StringComparison.Ordinal)
         );
@@ -68,7 +68,7 @@ public sealed class AuditTests
         Assert.Equal("south/cpu0", Assert.Single(await Quarantined(scenario)).Id);
         (await scenario.Run("devices", "clear", "south/cpu0")).MustSucceed();
         Assert.Empty(await Quarantined(scenario));
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
     }
 
     [Fact]
@@ -78,7 +78,7 @@ public sealed class AuditTests
         await using var scenario = new Scenario();
         await Start(scenario, "device=north/cpu1,update=7,shard=3,times=2");
         var sweep = await scenario.Submit(Spec("{workers: 2", "1.0"), "--id", "undecided");
-        var trial = (await sweep.EndsAs(State.Failed)).Status.Trials.Single();
+        var trial = (await sweep.WaitForEnd(State.Failed)).Status.Trials.Single();
         Assert.Contains(
             "north/cpu1 and north/cpu0 each repeat their own result; only a third worker could decide",
             trial.Reason
@@ -94,7 +94,7 @@ public sealed class AuditTests
     }
 
     private static string Spec(string resources, string rate) =>
-        Undisturbed.Short.Spec.Replace("{workers: 2}", $"{resources}, audit: {rate}}}", StringComparison.Ordinal);
+        BaselineRun.Short.Spec.Replace("{workers: 2}", $"{resources}, audit: {rate}}}", StringComparison.Ordinal);
 
     private static async Task<List<Device>> Quarantined(Scenario scenario)
     {

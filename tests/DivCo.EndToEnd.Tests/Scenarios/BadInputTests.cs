@@ -56,7 +56,7 @@ public sealed class BadInputTests
                 "cpu:2",
             ]
         );
-        Assert.Equal(2, await run.Exit());
+        Assert.Equal(2, await run.WaitForExit());
         Assert.Contains("dataset-fashion-mnist", run.Errors.Text);
         Assert.Contains("DIVCO_DATA", run.Errors.Text);
         Assert.False(Directory.Exists(scenario.Results));
@@ -75,7 +75,7 @@ public sealed class BadInputTests
             Installation.Server,
             ["--data", scenario.Data, "--results", Path.Combine(file, "results"), "--api-port", $"{port}"]
         );
-        Assert.Equal(2, await server.Exit());
+        Assert.Equal(2, await server.WaitForExit());
         Assert.Contains($"--api-port {port}", server.Errors.Text);
         Assert.Contains("--results", server.Errors.Text);
     }
@@ -97,7 +97,7 @@ public sealed class BadInputTests
             Installation.Server,
             ["--data", scenario.Data, "--results", scenario.Results, "--listen", address, .. options]
         );
-        Assert.Equal(2, await server.Exit());
+        Assert.Equal(2, await server.WaitForExit());
         Assert.Contains($"--listen {address}: ", server.Errors.Text);
         Assert.Contains(reason, server.Errors.Text);
     }
@@ -123,11 +123,11 @@ public sealed class BadInputTests
 
         await scenario.Server("narrow");
         var sweep = await scenario.Submit(Specs.Tiny(workers: 3));
-        await sweep.Becomes("wait for devices", it =>
+        await sweep.WaitUntil("wait for devices", it =>
             it.Status.Trials is [{ Reason: var reason }] && reason.Contains("waiting for 3 devices")
         );
         await scenario.Server("wide", devices: 2);
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
     }
 
     [Fact]
@@ -143,7 +143,7 @@ public sealed class BadInputTests
         (
             await scenario.Run("submit", scenario.Write("other.yaml", Specs.Tiny(steps: 13)), "--id", "taken")
         ).MustEndWith(2);
-        await scenario.Sweep("taken").Succeeds();
+        await scenario.Sweep("taken").WaitForSuccess();
         var address = server.Address.ToString();
         await server.Kill();
         (await scenario.Run("list", "--server", address)).MustEndWith(5);

@@ -39,7 +39,7 @@ public sealed class BoardTests
         );
 
         var board = scenario.Divco("board", "--server", $"{server.Address}");
-        var address = new Uri(await board.Says("/login?key="));
+        var address = new Uri(await board.WaitForLine("/login?key="));
         Assert.True(address.IsLoopback);
         using var browser = new HttpClient();
         Assert.Contains("No sweep yet", await browser.GetStringAsync(address, Cancellation), StringComparison.Ordinal);
@@ -58,7 +58,7 @@ public sealed class BoardTests
         Assert.Equal(HttpStatusCode.Unauthorized, (await stranger.GetAsync(address, Cancellation)).StatusCode);
 
         board.Send(Signal.Terminate);
-        await board.Exit();
+        await board.WaitForExit();
     }
 
     /// <summary>Needs an idle machine. On a busy one, every server takes longer to exit, with or without open pages.</summary>
@@ -68,7 +68,7 @@ public sealed class BoardTests
         await using var scenario = new Scenario();
         var server = await scenario.Server("only", devices: 2);
         var sweep = await scenario.Submit(Specs.Tiny());
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
         using var client = new HttpClient(new KeyBearer(LocalKey.Find(server.Address)));
         List<StreamReader> pages = [];
         while (pages.Count < 3)

@@ -14,7 +14,7 @@ public sealed class CheckpointUseTests
         await using var scenario = new Scenario();
         await scenario.Server("north");
         var sweep = await scenario.Submit(Specs.Tiny(steps: 4, workers: 1, every: 2));
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
         var folder = Directory
             .GetDirectories(Path.Combine(scenario.Results, sweep.Id, "trials", "0", "checkpoints"), "step-000002-*")
             .Single();
@@ -154,7 +154,7 @@ public sealed class CheckpointUseTests
                 .Replace("width: 4", "width: 16")
                 .Replace("keep_last: 3", "keep_last: 1")
         );
-        await sweep.HasCheckpoint(5);
+        await sweep.WaitForCheckpoint(5);
         var cancel = TestContext.Current.CancellationToken;
         using var download = new CheckpointService.CheckpointServiceClient(server.Calls).Download(
             new DownloadCheckpointRequest { TrialId = $"{sweep.Id}/0" },
@@ -191,7 +191,7 @@ public sealed class CheckpointUseTests
         await using var scenario = new Scenario();
         await scenario.Server("north");
         var sweep = await scenario.Submit(Specs.Tiny(steps: 2, workers: 1, every: 2));
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
         var folder = Directory
             .GetDirectories(Path.Combine(scenario.Results, sweep.Id, "trials", "0", "checkpoints"))
             .Single();

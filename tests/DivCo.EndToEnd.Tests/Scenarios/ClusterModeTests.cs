@@ -10,7 +10,7 @@ public sealed class ClusterModeTests
     [Trait("speed", "long")]
     public async Task A_sweep_survives_the_restart_of_every_part_and_has_the_weights_of_an_undisturbed_run()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         var tls = await scenario.Secure("submitter");
@@ -23,7 +23,7 @@ public sealed class ClusterModeTests
             options: ["--role", "gateway", .. silo[2..], "--tokens", scenario.TokenFile()]
         );
 
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "secure");
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "secure");
         await Becomes(sweep, "train on both", trial => trial is { Devices.Count: 2, Step: > 10 });
         await gate.Stop();
         await gate.Start();
@@ -33,21 +33,21 @@ public sealed class ClusterModeTests
         await north.Start();
         await Becomes(sweep, "train on both again", trial => trial is { Devices.Count: 2, Epoch: > 1 });
 
-        Assert.Equal("control", scenario.Whereabouts("secure").Coordinator);
+        Assert.Equal("control", scenario.FindPlacement("secure").Coordinator);
         var coordinator = control;
         await coordinator.Kill();
         await coordinator.Start();
-        var before = (await sweep.Look())?.Status.Trials.Single().Step ?? 0;
+        var before = (await sweep.TryGet())?.Status.Trials.Single().Step ?? 0;
         await Becomes(sweep, "go on after its coordinator's process", trial => trial.Step > before + 1);
 
         await redis.Kill();
         await redis.StartAgain();
-        Assert.Equal(await Undisturbed.Elastic.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await BaselineRun.Elastic.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.False(control.HasApi);
     }
 
-    private static Task<Sweep> Becomes(SweepStory sweep, string what, Func<Trial, bool> wanted) =>
-        sweep.Becomes(
+    private static Task<Sweep> Becomes(SweepDriver sweep, string what, Func<Trial, bool> wanted) =>
+        sweep.WaitUntil(
             what,
             it => it.Status.State == State.Succeeded || (it.Status.Trials is [{ } trial] && wanted(trial)),
             TimeSpan.FromMinutes(2)

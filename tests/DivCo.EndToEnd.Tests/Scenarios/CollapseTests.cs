@@ -15,8 +15,8 @@ public sealed class CollapseTests
         var well = await scenario.Submit(Spec("stop", rate: 0.002, steps: 250));
         var sweep = await scenario.Submit(Spec("stop", rate: 0.5));
         var restarting = await scenario.Submit(Spec("restart", rate: 0.5));
-        var collapsed = (await sweep.EndsAs(State.Stopped)).Status.Trials[0];
-        var healthy = (await well.Succeeds()).Status.Trials[0];
+        var collapsed = (await sweep.WaitForEnd(State.Stopped)).Status.Trials[0];
+        var healthy = (await well.WaitForSuccess()).Status.Trials[0];
         Assert.Equal((250, null), (healthy.Step, healthy.Collapse));
         Assert.InRange(collapsed.Collapse.Step, 100, 400); // the exact step depends on rounding errors, which differ between processors
         Assert.Contains(
@@ -34,12 +34,12 @@ public sealed class CollapseTests
         var anew = await Deadline.Until(
             "the collapsed trial to reach its first checkpoint again",
             async () =>
-                (await restarting.Look())?.Status.Trials is [{ Restarts: > 0 }]
-                    ? (await restarting.Checkpoints()).FirstOrDefault(IsFirst)
+                (await restarting.TryGet())?.Status.Trials is [{ Restarts: > 0 }]
+                    ? (await restarting.ListCheckpoints()).FirstOrDefault(IsFirst)
                     : null,
             Deadline.Training
         );
-        Assert.NotEqual((await sweep.Checkpoints()).Single(IsFirst).WeightsSha256, anew.WeightsSha256);
+        Assert.NotEqual((await sweep.ListCheckpoints()).Single(IsFirst).WeightsSha256, anew.WeightsSha256);
         await restarting.Stop();
 
         static bool IsFirst(Checkpoint checkpoint) => checkpoint.Step == 25;

@@ -38,14 +38,14 @@ public sealed class ElasticTests
             "north",
             kill: $"device=north/cpu0,update={draw.Next(500, 600)},phase=after_commit"
         );
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "scripted");
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "scripted");
         foreach (var server in new[] { south, west, north })
         {
-            Assert.Equal(137, await server.Process.Exit(Deadline.Training));
+            Assert.Equal(137, await server.Process.WaitForExit(Deadline.Training));
             await server.Start();
         }
 
-        await MustBeAsUndisturbed(scenario, await sweep.Succeeds());
+        await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
     }
 
     /// <summary>
@@ -62,15 +62,15 @@ public sealed class ElasticTests
             "south",
             kill: "device=south/cpu0,update=60,phase=before_send,error=CUDA error: an illegal memory access was encountered"
         );
-        var sweep = await scenario.Submit(Undisturbed.Short.Spec, "--id", "lost");
-        Assert.Equal(ServerExitCode.Restart, await south.Process.Exit(Deadline.Training));
+        var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "lost");
+        Assert.Equal(ServerExitCode.Restart, await south.Process.WaitForExit(Deadline.Training));
         Assert.Contains(
             "the GPU of south/cpu0 no longer works in this process",
             south.Process.Errors.Text,
             StringComparison.Ordinal
         );
         await south.Start();
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
     }
 
     /// <summary>A step has one update in the first task and six in the second, so code that confuses steps with updates fails.</summary>
@@ -91,15 +91,15 @@ public sealed class ElasticTests
         var north = await scenario.Server("north", kill: $"device=north/cpu0,update={second},phase=before_send");
         var south = await scenario.Server("south", kill: $"device=south/cpu0,update={first},phase=after_first_chunk");
         var sweep = await scenario.Submit(spec, "--id", task);
-        await south.Process.Exit(Deadline.Training);
+        await south.Process.WaitForExit(Deadline.Training);
         await south.Start($"device=south/cpu0,update={second},phase=after_commit");
 
         // No worker is left now, so the restarted workers continue from a checkpoint.
-        await north.Process.Exit(Deadline.Training);
-        await south.Process.Exit(Deadline.Training);
+        await north.Process.WaitForExit(Deadline.Training);
+        await south.Process.WaitForExit(Deadline.Training);
         await north.Start();
         await south.Start();
-        Assert.Equal(await new Undisturbed(spec).Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await new BaselineRun(spec).Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, steps), new LossReports(scenario.Results, sweep.Id).Steps);
     }
 
@@ -110,15 +110,15 @@ public sealed class ElasticTests
         await using var scenario = new Scenario();
         await scenario.Server("north");
         await scenario.Server("south");
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "storm");
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "storm");
         await Becomes(sweep, "train on both", trial => trial is { Devices.Count: 2, Step: > 10 });
-        var killed = scenario.Servers.Single(server => server.Name == scenario.Whereabouts("storm").Coordinator);
+        var killed = scenario.Servers.Single(server => server.Name == scenario.FindPlacement("storm").Coordinator);
         await killed.Kill();
         await killed.Start();
         await Becomes(sweep, "train on both again", trial => trial is { Devices.Count: 2, Epoch: > 2 });
 
         // The pause is longer than a lease. So when the server wakes, it has lost its lease and exits.
-        var before = (await sweep.Look())!.Status.Trials.Single();
+        var before = (await sweep.TryGet())!.Status.Trials.Single();
         var paused = scenario.Servers[1];
         paused.Pause();
         await Becomes(sweep, "go on without the paused one", trial =>
@@ -126,16 +126,16 @@ public sealed class ElasticTests
         );
         await Task.Delay(_longerThanALease, TestContext.Current.CancellationToken);
         paused.Resume();
-        Assert.Equal(ServerExitCode.Restart, await paused.Process.Exit());
+        Assert.Equal(ServerExitCode.Restart, await paused.Process.WaitForExit());
         await paused.Start();
-        await MustBeAsUndisturbed(scenario, await sweep.Succeeds());
+        await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
     }
 
     [Fact]
     [Trait("speed", "long")]
     public async Task A_partition_between_network_namespaces_and_a_slow_link_change_no_bit()
     {
-        Assert.SkipWhen(Network.Impediment() is not null, Network.Impediment() ?? "");
+        Assert.SkipWhen(Network.FindSkipReason() is not null, Network.FindSkipReason() ?? "");
         using var network = new Network();
         await using var scenario = new Scenario();
         await scenario.Server("north", node: network.Node("north"));
@@ -143,20 +143,20 @@ public sealed class ElasticTests
         slow.Slow(kilobitsPerSecond: 100_000);
         await scenario.Server("south", node: slow);
         var west = await scenario.Server("west", node: network.Node("west"));
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "partition");
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "partition");
         await Becomes(sweep, "train on all", trial => trial is { Devices.Count: 3, Step: > 10 });
         west.Node!.Isolate();
-        var before = (await sweep.Look())!.Status.Trials.Single();
+        var before = (await sweep.TryGet())!.Status.Trials.Single();
         await Becomes(sweep, "go on without the isolated one", trial =>
             trial.Epoch > before.Epoch && trial.Step > before.Step + 1
         );
         west.Node.Rejoin();
 
         // While this server was disconnected, the others removed it from the cluster. It learns of this now, and exits so that it can be restarted.
-        Assert.Equal(ServerExitCode.Restart, await west.Process.Exit());
+        Assert.Equal(ServerExitCode.Restart, await west.Process.WaitForExit());
         Assert.Contains("the cluster removed west", west.Process.Errors.Text, StringComparison.Ordinal);
         await west.Start();
-        await MustBeAsUndisturbed(scenario, await sweep.Succeeds());
+        await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
     }
 
     [Fact]
@@ -166,17 +166,17 @@ public sealed class ElasticTests
         await using var scenario = new Scenario();
         await scenario.Server("north");
         var south = await scenario.Server("south");
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "drain");
-        await sweep.Reaches(step: 10);
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "drain");
+        await sweep.WaitForStep(step: 10);
         await south.Stop();
-        await MustBeAsUndisturbed(scenario, await sweep.Succeeds());
+        await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
         Assert.DoesNotContain("are still on this silo after", south.Process.Errors.Text);
     }
 
     /// <summary>Checks that the trial ended with the same bits as an undisturbed one, and that each step was reported once and in order.</summary>
     private static async Task MustBeAsUndisturbed(Scenario scenario, Sweep sweep)
     {
-        Assert.Equal(await Undisturbed.Elastic.Hashes(), Hashes.Of(sweep));
+        Assert.Equal(await BaselineRun.Elastic.Hashes(), Hashes.From(sweep));
         Assert.Equal(Enumerable.Range(1, Steps), new LossReports(scenario.Results, sweep.Id).Steps);
     }
 
@@ -184,8 +184,8 @@ public sealed class ElasticTests
     /// Waits until the trial has the wanted state. Also returns if the sweep has succeeded,
     /// because a fast machine may finish the sweep before the trial is seen in that state.
     /// </summary>
-    private static Task<Sweep> Becomes(SweepStory sweep, string what, Func<Trial, bool> wanted) =>
-        sweep.Becomes(
+    private static Task<Sweep> Becomes(SweepDriver sweep, string what, Func<Trial, bool> wanted) =>
+        sweep.WaitUntil(
             what,
             it => it.Status.State == State.Succeeded || (it.Status.Trials is [{ } trial] && wanted(trial)),
             TimeSpan.FromMinutes(2)

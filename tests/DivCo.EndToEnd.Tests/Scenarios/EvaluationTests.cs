@@ -13,12 +13,12 @@ public sealed class EvaluationTests
         await using var scenario = new Scenario();
         await scenario.Server("north", devices: 2);
         await scenario.Server("south", devices: 1);
-        var plain = await (await scenario.Submit(Specs.Tiny(workers: 1))).Succeeds();
-        var alone = await (await scenario.Submit(Judged(workers: 1))).Succeeds();
-        var three = await (await scenario.Submit(Judged(workers: 3))).Succeeds();
+        var plain = await (await scenario.Submit(Specs.Tiny(workers: 1))).WaitForSuccess();
+        var alone = await (await scenario.Submit(Judged(workers: 1))).WaitForSuccess();
+        var three = await (await scenario.Submit(Judged(workers: 3))).WaitForSuccess();
 
-        Assert.Equal(Hashes.Of(plain).Weights, Hashes.Of(alone).Weights);
-        Assert.Equal(Hashes.Of(plain).Weights, Hashes.Of(three).Weights);
+        Assert.Equal(Hashes.From(plain).Weights, Hashes.From(alone).Weights);
+        Assert.Equal(Hashes.From(plain).Weights, Hashes.From(three).Weights);
         Assert.Empty(Figures(plain));
         Assert.Equal(
             MetricNames

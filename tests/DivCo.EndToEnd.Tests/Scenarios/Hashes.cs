@@ -9,7 +9,7 @@ internal sealed record Hashes(string Weights, string State)
     /// <summary>
     /// Reads the hashes of the only trial from the output of <c>divco run --output json</c>, and checks them against the file on disk.
     /// </summary>
-    public static Hashes Of(CommandResult run)
+    public static Hashes From(CommandResult run)
     {
         run.MustSucceed();
         var trial = run.Json.GetProperty("trials").EnumerateArray().Single();
@@ -22,7 +22,7 @@ internal sealed record Hashes(string Weights, string State)
     }
 
     /// <summary>Reads the hashes of the last checkpoint of the only trial.</summary>
-    public static Hashes Of(Sweep sweep)
+    public static Hashes From(Sweep sweep)
     {
         var checkpoint = sweep.Status.Trials.Single().Checkpoint;
         var hashes = new Hashes(checkpoint.WeightsSha256, checkpoint.StateSha256);

@@ -39,7 +39,7 @@ public sealed class ImportedSweepTests
         var sweep = await scenario.Submit(
             Shortened(JsonParser.Default.Parse<SweepSpec>(validated.Json.GetProperty("spec").GetRawText()))
         );
-        var trial = Assert.Single((await sweep.Succeeds()).Status.Trials);
+        var trial = Assert.Single((await sweep.WaitForSuccess()).Status.Trials);
         Assert.Equal((2, 2), (trial.Step, trial.Checkpoint.Step));
         TestContext.Current.TestOutputHelper?.WriteLine($"{file}: {trial.Parameters}");
     }

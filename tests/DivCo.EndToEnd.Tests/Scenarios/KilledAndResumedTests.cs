@@ -10,23 +10,23 @@ public sealed class KilledAndResumedTests
     public async Task Stopped_then_killed_then_resumed_it_ends_with_the_hash_of_the_undisturbed_run()
     {
         await using var scenario = new Scenario();
-        var undisturbed = await Undisturbed.Short.Hashes();
+        var undisturbed = await BaselineRun.Short.Hashes();
         var north = await scenario.Server("north");
         var south = await scenario.Server("south");
 
-        var sweep = await scenario.Submit(Undisturbed.Short.Spec, "--id", "by-hand");
+        var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "by-hand");
         var watch = scenario.Divco("watch", "by-hand");
-        await watch.Says("by-hand/0 checkpoint ", Deadline.Training);
+        await watch.WaitForLine("by-hand/0 checkpoint ", Deadline.Training);
         var stopped = await sweep.Stop();
         Assert.InRange(stopped.Status.Trials.Single().Checkpoint.Step, 10, 59);
-        await watch.Exit();
+        await watch.WaitForExit();
         await north.Kill();
         await south.Kill();
 
         await north.Start();
         await south.Start();
         await sweep.Resume();
-        Assert.Equal(undisturbed, Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(undisturbed, Hashes.From(await sweep.WaitForSuccess()));
         var stop = stopped.Status.Trials.Single().Step;
         Assert.Equal(
             Enumerable.Range(1, 60).Where(step => step % 2 == 0 || step == stop),
@@ -40,12 +40,12 @@ public sealed class KilledAndResumedTests
     public async Task A_killed_sweep_continues_by_itself_and_skips_a_damaged_checkpoint()
     {
         await using var scenario = new Scenario();
-        var undisturbed = await Undisturbed.Short.Hashes();
+        var undisturbed = await BaselineRun.Short.Hashes();
         var north = await scenario.Server("north");
         var south = await scenario.Server("south");
-        var sweep = await scenario.Submit(Undisturbed.Short.Spec, "--id", "by-hand");
-        await sweep.HasCheckpoint(step: 20);
-        var newest = (await sweep.Checkpoints())[^1];
+        var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "by-hand");
+        await sweep.WaitForCheckpoint(step: 20);
+        var newest = (await sweep.ListCheckpoints())[^1];
         await north.Kill();
         await south.Kill();
 
@@ -64,14 +64,14 @@ public sealed class KilledAndResumedTests
 
         await north.Start();
         await south.Start();
-        Assert.Equal(undisturbed, Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(undisturbed, Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), new LossReports(scenario.Results, "by-hand").Steps);
         Assert.Contains(scenario.Servers, server =>
             server.Process.Errors.Text.Contains($"{newest.Name} is not used", StringComparison.Ordinal)
         );
 
         // Every listed checkpoint exists and is complete, and there are no others.
-        var listed = await sweep.Checkpoints();
+        var listed = await sweep.ListCheckpoints();
         await Deadline.Until(
             "the folders of the listed checkpoints alone",
             () =>

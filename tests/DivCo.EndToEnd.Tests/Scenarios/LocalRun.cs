@@ -34,7 +34,7 @@ internal sealed class LocalRun
         Whereabouts = new(id, () => _servers.ToDictionary(server => server, Log));
     }
 
-    public Whereabouts Whereabouts { get; }
+    public PlacementFinder Whereabouts { get; }
 
     public bool HasEnded => _command.HasExited;
 
@@ -48,7 +48,7 @@ internal sealed class LocalRun
     /// <summary>Waits for the command to end. The limit allows for a long training run on a busy machine.</summary>
     public async Task<CommandResult> End()
     {
-        var exitCode = await _command.Exit(_longTraining);
+        var exitCode = await _command.WaitForExit(_longTraining);
         return new CommandResult(exitCode, _command.Output.Text, _command.Errors.Text);
     }
 

@@ -10,10 +10,10 @@ public sealed class LocalRunTests
     {
         await using var scenario = new Scenario();
         var run = Start(scenario, "mine");
-        await run.Says("/0 checkpoint ", Deadline.Training);
+        await run.WaitForLine("/0 checkpoint ", Deadline.Training);
         run.Send(Signal.Interrupt);
-        Assert.Equal(130, await run.Exit());
-        await run.Says("mine stopped");
+        Assert.Equal(130, await run.WaitForExit());
+        await run.WaitForLine("mine stopped");
 
         // Output is often saved in logs, so it must not contain a login link that any reader could use.
         Assert.Contains("in a browser: http://127.0.0.1:", run.Output.Text, StringComparison.Ordinal);
@@ -30,7 +30,7 @@ public sealed class LocalRunTests
             )
         );
 
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await Run(scenario, "mine")));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "mine")));
     }
 
     [Fact]
@@ -38,7 +38,7 @@ public sealed class LocalRunTests
     {
         await using var scenario = new Scenario();
         var killed = Start(scenario, "first");
-        await killed.Says("/0 checkpoint ", Deadline.Training);
+        await killed.WaitForLine("/0 checkpoint ", Deadline.Training);
         await killed.Kill();
         await Deadline.Until("the servers to end", () => scenario.Processes.Running("divco-server").Count == 0);
     }
@@ -49,15 +49,15 @@ public sealed class LocalRunTests
     {
         await using var scenario = new Scenario();
         var killed = Start(scenario, "first");
-        await killed.Says("/0 checkpoint ", Deadline.Training);
+        await killed.WaitForLine("/0 checkpoint ", Deadline.Training);
         scenario.Processes.KillAll();
 
         var second = await Run(scenario, "second");
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(second));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(second));
         Assert.Contains("stopping first", second.Errors, StringComparison.Ordinal);
         Assert.Empty(scenario.Processes.Running("divco-server"));
 
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await Run(scenario, "first")));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "first")));
     }
 
     [Fact]
@@ -65,7 +65,7 @@ public sealed class LocalRunTests
     public async Task A_server_that_dies_again_and_again_ends_the_run_at_once_and_the_next_run_goes_on()
     {
         await using var scenario = new Scenario();
-        var run = new LocalRun(scenario, Undisturbed.Short.Spec, "mine", processes: 2);
+        var run = new LocalRun(scenario, BaselineRun.Short.Spec, "mine", processes: 2);
         await Deadline.Until("the first losses", () =>
             run.HasEnded || new LossReports(scenario.Results, "mine").Last() is not null
         );
@@ -90,7 +90,7 @@ public sealed class LocalRunTests
         );
         Assert.Matches(@"to continue: \S*/divco run ", ended.Errors); // the full path, because divco isn't in the PATH
         Assert.Empty(scenario.Processes.Running("divco-server"));
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await Run(scenario, "mine")));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "mine")));
     }
 
     private static DivcoProcess Start(Scenario scenario, string id) => scenario.Divco(Arguments(scenario, id));
@@ -101,7 +101,7 @@ public sealed class LocalRunTests
     private static string[] Arguments(Scenario scenario, string id) =>
         [
             "run",
-            scenario.Write("sweep.yaml", Undisturbed.Short.Spec),
+            scenario.Write("sweep.yaml", BaselineRun.Short.Spec),
             "--id",
             id,
             "--processes",

@@ -105,7 +105,7 @@ public sealed class LoopbackTests
     public async Task A_stranger_who_holds_a_port_is_told_nothing()
     {
         await using var scenario = new Scenario();
-        var (stranger, address) = await Stranger.Listen(scenario);
+        var (stranger, address) = await PortSquatter.Listen(scenario);
         scenario.Environment["DIVCO_TOKEN"] = _token;
         var refused = await scenario.Run("devices", "--server", address);
         Assert.Contains("user 65534 listens on this port, so the token was not sent", refused.Errors);
@@ -124,7 +124,7 @@ public sealed class LoopbackTests
     {
         int[] named = [server.Address.Port, server.Exchange!.Port, server.Admin.Port];
         var ports = ListeningSockets
-            .Of(server.Process.Id)
+            .List(server.Process.Id)
             .Select(socket => socket.Port)
             .Distinct()
             .Except(named)

@@ -12,8 +12,8 @@ public sealed class LostRecordsTests
         await using var scenario = new Scenario();
         var first = await scenario.Server("first", devices: 2);
         var finished = await scenario.Submit(Specs.Tiny(), "--id", "first");
-        var hashes = Hashes.Of(await finished.Succeeds());
-        var checkpoints = (await finished.Checkpoints()).Select(checkpoint => checkpoint.Name).ToList();
+        var hashes = Hashes.From(await finished.WaitForSuccess());
+        var checkpoints = (await finished.ListCheckpoints()).Select(checkpoint => checkpoint.Name).ToList();
         await first.Stop();
         Directory.Delete(scenario.Data, recursive: true);
         var files = Files(scenario);
@@ -22,7 +22,7 @@ public sealed class LostRecordsTests
         await scenario.Server("second", devices: 0);
         var hint = $"{scenario.Results} has results of sweeps that this cluster doesn't know: first; to view them,";
         Assert.Contains(hint, (await scenario.Run("list")).Errors);
-        Assert.Contains(scenario.Said("second"), line => line.Contains(hint, StringComparison.Ordinal));
+        Assert.Contains(scenario.ErrorLines("second"), line => line.Contains(hint, StringComparison.Ordinal));
 
         // Another spec with the same ID is refused and changes nothing.
         var refused = await scenario.Run(
@@ -40,11 +40,11 @@ public sealed class LostRecordsTests
         // Here, the trial is stopped before it gets a device, and must keep all its checkpoints.
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "first");
         await sweep.Stop();
-        Assert.Equal(checkpoints, (await sweep.Checkpoints()).Select(checkpoint => checkpoint.Name));
+        Assert.Equal(checkpoints, (await sweep.ListCheckpoints()).Select(checkpoint => checkpoint.Name));
         await scenario.Server("third", devices: 2);
         await sweep.Resume();
-        var again = await sweep.Succeeds();
-        Assert.Equal(hashes, Hashes.Of(again));
+        var again = await sweep.WaitForSuccess();
+        Assert.Equal(hashes, Hashes.From(again));
         Assert.Equal(12, again.Status.Trials.Single().Step);
         Assert.Equal(files, Files(scenario));
     }
@@ -55,8 +55,8 @@ public sealed class LostRecordsTests
     {
         await using var scenario = new Scenario();
         var first = await scenario.Server("first", devices: 2);
-        var sweep = await scenario.Submit(Undisturbed.Short.Spec, "--id", "first");
-        await sweep.HasCheckpoint(20);
+        var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "first");
+        await sweep.WaitForCheckpoint(20);
         await first.Kill();
         Directory.Delete(scenario.Data, recursive: true);
         var (files, before) = (
@@ -68,13 +68,13 @@ public sealed class LostRecordsTests
         );
 
         await scenario.Server("second", devices: 2);
-        sweep = await scenario.Submit(Undisturbed.Short.Spec, "--id", "first");
-        Assert.Equal(await Undisturbed.Short.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "first");
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), new LossReports(scenario.Results, "first").Steps);
 
         // Checkpoints written after the loss have higher quorum epochs in their
         // names than all earlier ones, so the earlier files stay unchanged.
-        Assert.All(await sweep.Checkpoints(), checkpoint => Assert.True(checkpoint.Epoch > 1, $"{checkpoint}"));
+        Assert.All(await sweep.ListCheckpoints(), checkpoint => Assert.True(checkpoint.Epoch > 1, $"{checkpoint}"));
         var after = Files(scenario);
         Assert.All(files.Where(file => before.Any(file.Key.Contains)), file =>
             Assert.Equal(file.Value, after[file.Key])
@@ -88,7 +88,7 @@ public sealed class LostRecordsTests
         await using var scenario = new Scenario();
         var first = await scenario.Server("first", devices: 2);
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "first");
-        var hashes = Hashes.Of(await sweep.Succeeds());
+        var hashes = Hashes.From(await sweep.WaitForSuccess());
         await first.Stop();
         Directory.Delete(scenario.Data, recursive: true);
         await scenario.Server("second", devices: 2);
@@ -97,7 +97,7 @@ public sealed class LostRecordsTests
         string[] restore = ["restore", "--results", scenario.Results, "--data", scenario.Data];
         (await scenario.Run(restore)).MustSucceed();
         Assert.Contains("first", (await scenario.Run("list")).Output, StringComparison.Ordinal);
-        Assert.Equal(hashes, Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(hashes, Hashes.From(await sweep.WaitForSuccess()));
         Assert.Contains("nothing to restore", (await scenario.Run(restore)).Output, StringComparison.Ordinal);
     }
 

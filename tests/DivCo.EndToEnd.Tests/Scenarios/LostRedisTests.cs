@@ -15,18 +15,18 @@ public sealed class LostRedisTests
     [Trait("speed", "long")]
     public async Task After_a_full_restart_the_loss_is_reported_and_all_sweeps_can_be_restored()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
         var redis = await Redis.Start(scenario);
         string[] storage = Storage(redis);
         var server = await scenario.Server("lab", options: storage);
         var done = await scenario.Submit(Spec(trials: 3, steps: 40), "--id", "done");
-        var before = await done.Succeeds();
+        var before = await done.WaitForSuccess();
         var going = await scenario.Submit(Spec(trials: 1, steps: 100_000), "--id", "going");
-        await going.HasCheckpoint(20);
+        await going.WaitForCheckpoint(20);
         var deleted = await scenario.Submit(Spec(trials: 1, steps: 20), "--id", "deleted");
-        await deleted.Becomes("be queued", _ => true);
+        await deleted.WaitUntil("be queued", _ => true);
         await deleted.Stop();
         (await scenario.Run("delete", "deleted", "--yes")).MustSucceed();
         var other = scenario.Write("other.yaml", Spec(trials: 1, steps: 30));
@@ -38,7 +38,7 @@ public sealed class LostRedisTests
         );
 
         // The running server notices the loss. The trial continues to train and keeps its checkpoints.
-        await redis.Lose();
+        await redis.RestartEmpty();
         await Reports(scenario, server, "list");
         using var http = new HttpClient();
         var ready = await http.GetAsync(new Uri(server.Admin, "health/ready"), TestContext.Current.CancellationToken);
@@ -54,7 +54,7 @@ public sealed class LostRedisTests
         // A restarted server also notices the loss.
         await server.Kill();
         server.Begin(isAtSameAddress: true);
-        await server.Process.Says(Lost);
+        await server.Process.WaitForLine(Lost);
         var metrics = await http.GetStringAsync(
             new Uri(server.Admin, "metrics"),
             TestContext.Current.CancellationToken
@@ -77,12 +77,12 @@ public sealed class LostRedisTests
         var listed = await scenario.Run("list");
         Assert.Contains("done", listed.Output, StringComparison.Ordinal);
         Assert.DoesNotContain("deleted", listed.Output, StringComparison.Ordinal);
-        var after = (await done.Look())!;
+        var after = (await done.TryGet())!;
         Assert.Equal(WithoutRevisions(before), WithoutRevisions(after));
 
-        await going.EndsAs(State.Stopped);
+        await going.WaitForEnd(State.Stopped);
         await going.Resume();
-        var resumed = await going.HasCheckpoint(last.Step + 20);
+        var resumed = await going.WaitForCheckpoint(last.Step + 20);
         Assert.True(resumed.Status.TimeSpent.IsPartial, $"{resumed}");
         Assert.True(resumed.Status.Trials[0].Checkpoint.Epoch > last.Epoch, $"{resumed}");
         Assert.Equal(last, LastCheckpoint(scenario, "going", upTo: last.Epoch));
@@ -92,15 +92,15 @@ public sealed class LostRedisTests
     [Trait("speed", "long")]
     public async Task When_the_right_records_come_back_everything_continues()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         var north = await scenario.Server("north", options: Storage(redis));
         var south = await scenario.Server("south", options: Storage(redis));
         var gate = await scenario.Server("gate", options: ["--role", "gateway", .. Storage(redis)]);
         var sweep = await scenario.Submit(Spec(trials: 8, steps: 2000), "--id", "going");
-        await sweep.HasCheckpoint(20);
-        await redis.Lose();
+        await sweep.WaitForCheckpoint(20);
+        await redis.RestartEmpty();
         await Reports(scenario, north, "list");
         await Reports(scenario, gate, "list");
 
@@ -121,7 +121,7 @@ public sealed class LostRedisTests
         );
         await redis.RestoreBackup();
         await north.IsReady();
-        var ended = await sweep.Succeeds();
+        var ended = await sweep.WaitForSuccess();
         Assert.Equal(8, ended.Status.Counts.Succeeded);
         Assert.All(ended.Status.Trials, trial => Assert.Equal(2000, trial.Checkpoint.Step));
     }
@@ -130,44 +130,44 @@ public sealed class LostRedisTests
     [Trait("speed", "long")]
     public async Task Servers_that_run_during_the_restoration_restart_by_themselves()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         var server = await scenario.Server("lab", options: Storage(redis));
         var sweep = await scenario.Submit(Spec(trials: 1, steps: 2000), "--id", "going");
-        await sweep.HasCheckpoint(20);
-        await redis.Lose();
+        await sweep.WaitForCheckpoint(20);
+        await redis.RestartEmpty();
         await Reports(scenario, server, "list");
         (await scenario.Run(["restore", .. Storage(redis), "--results", scenario.Results])).MustSucceed();
-        Assert.Equal(75, await server.Process.Exit());
+        Assert.Equal(75, await server.Process.WaitForExit());
         await server.Start();
-        await sweep.EndsAs(State.Stopped);
+        await sweep.WaitForEnd(State.Stopped);
         await sweep.Resume();
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
     }
 
     [Fact]
     [Trait("speed", "long")]
     public async Task A_server_with_a_wrong_address_joins_nobody_and_writes_nothing()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var (right, wrong) = (await Redis.Start(scenario), await Redis.Start(scenario, "--appenddirname", "other"));
         var server = await scenario.Server("lab", options: Storage(right));
         var sweep = await scenario.Submit(Spec(trials: 1, steps: 20), "--id", "done");
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
         await server.Stop();
 
         using var misled = new Server(scenario, "lab", devices: 1, node: null, Storage(wrong));
         misled.Begin();
-        var report = await misled.Process.Says(Lost);
+        var report = await misled.Process.WaitForLine(Lost);
         Assert.Contains(wrong.Endpoints, report, StringComparison.Ordinal);
         Assert.Contains(right.Endpoints, report, StringComparison.Ordinal);
         await misled.Stop();
-        Assert.Equal("0", await wrong.Ask("DBSIZE"));
+        Assert.Equal("0", await wrong.Execute("DBSIZE"));
 
         await server.Start();
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
     }
 
     private static string[] Storage(Redis redis) =>

@@ -21,7 +21,7 @@ public sealed partial class OneHashTests
         {
             var alone = await scenario.Submit(Resources().Replace(spec, "resources: {workers: 1}"));
             var together = await scenario.Submit(Resources().Replace(spec, "resources: {workers: 2}"));
-            Assert.Equal(Hashes.Of(await alone.Succeeds()), Hashes.Of(await together.Succeeds()));
+            Assert.Equal(Hashes.From(await alone.WaitForSuccess()), Hashes.From(await together.WaitForSuccess()));
         }
     }
 
@@ -51,11 +51,11 @@ public sealed partial class OneHashTests
             trial.GetProperty("metrics").EnumerateObject().Select(metric => metric.Name).Order()
         );
 
-        var expected = Hashes.Of(alone);
-        Assert.Equal(expected, Hashes.Of(await Run(scenario, spec, workers: 2, processes: 1, devices: 2)));
-        Assert.Equal(expected, Hashes.Of(await Run(scenario, spec, workers: 2, processes: 2, devices: 1)));
-        Assert.Equal(expected, Hashes.Of(await Run(scenario, spec, workers: 2, processes: 2, devices: 1)));
-        Assert.Equal(expected, Hashes.Of(await Run(scenario, spec, workers: 3, processes: 2, devices: 2)));
+        var expected = Hashes.From(alone);
+        Assert.Equal(expected, Hashes.From(await Run(scenario, spec, workers: 2, processes: 1, devices: 2)));
+        Assert.Equal(expected, Hashes.From(await Run(scenario, spec, workers: 2, processes: 2, devices: 1)));
+        Assert.Equal(expected, Hashes.From(await Run(scenario, spec, workers: 2, processes: 2, devices: 1)));
+        Assert.Equal(expected, Hashes.From(await Run(scenario, spec, workers: 3, processes: 2, devices: 2)));
     }
 
     [Theory]
@@ -78,7 +78,7 @@ public sealed partial class OneHashTests
             var sweep = await scenario.Submit(
                 Specs.Tiny(steps: 10, workers: workers, every: 5).Replace("{data: 4}", shards)
             );
-            hashes.Add(Hashes.Of(await sweep.Succeeds()));
+            hashes.Add(Hashes.From(await sweep.WaitForSuccess()));
         }
 
         Assert.Single(hashes.Distinct());

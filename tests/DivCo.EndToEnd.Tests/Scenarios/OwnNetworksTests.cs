@@ -24,14 +24,14 @@ public sealed class OwnNetworksTests
         var north = await scenario.Server("north");
         var south = await scenario.Server("south");
         var alone = await scenario.Submit(Spec("generator.pt2", workers: 1), "--id", "alone");
-        var undisturbed = Hashes.Of(await alone.Succeeds());
+        var undisturbed = Hashes.From(await alone.WaitForSuccess());
 
         var sweep = await scenario.Submit(Spec("generator.pt2", workers: 2), "--id", "killed");
-        await sweep.HasCheckpoint(step: 4);
+        await sweep.WaitForCheckpoint(step: 4);
         await south.Kill();
         await south.Start();
-        var ended = await sweep.Succeeds();
-        Assert.Equal(undisturbed, Hashes.Of(ended));
+        var ended = await sweep.WaitForSuccess();
+        Assert.Equal(undisturbed, Hashes.From(ended));
 
         (
             await scenario.Run("export", ended.Status.Trials.Single().Checkpoint.Path, "--output-dir", "trained")

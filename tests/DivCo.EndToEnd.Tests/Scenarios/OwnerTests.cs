@@ -93,7 +93,7 @@ public sealed class OwnerTests
         // The submitter may stop the sweep, and the user who runs the server may delete it.
         using var other = GrpcChannel.ForAddress(south.Address);
         await As(_alice, other).StopAsync(new StopRequest { Id = "hers" }, cancellationToken: Cancellation);
-        await scenario.Sweep("hers").Becomes("stop", sweep => sweep.Status.State == State.Stopped);
+        await scenario.Sweep("hers").WaitUntil("stop", sweep => sweep.Status.State == State.Stopped);
         var used = await Usage(scenario, "hers");
         Assert.InRange(used, 1 / 3600.0, 1);
         (await scenario.Run("delete", "hers", "--yes")).MustSucceed();

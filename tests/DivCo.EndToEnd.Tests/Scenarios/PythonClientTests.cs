@@ -24,12 +24,12 @@ public sealed class PythonClientTests
         );
         var target = Path.Combine(scenario.Folder, "downloaded");
         var client = Run(scenario, wheel, scenario.Identity!.Token, scenario.Write("spec.json", Spec), target, server);
-        Assert.True(await client.Exit(Deadline.Training) == 0, $"{client}");
+        Assert.True(await client.WaitForExit(Deadline.Training) == 0, $"{client}");
         Assert.Contains(" succeeded: ", client.Errors.Text, StringComparison.Ordinal);
         CheckpointFiles.MustVerify(target);
         var id = client.Output.Lines[0].Split(' ')[1];
         Assert.Equal(
-            Hashes.Of((await scenario.Sweep(id).Look())!).Weights,
+            Hashes.From((await scenario.Sweep(id).TryGet())!).Weights,
             Convert.ToHexStringLower(
                 SHA256.HashData(
                     await File.ReadAllBytesAsync(
@@ -48,7 +48,7 @@ public sealed class PythonClientTests
             target,
             server
         );
-        Assert.NotEqual(0, await stranger.Exit());
+        Assert.NotEqual(0, await stranger.WaitForExit());
         Assert.Contains("UNAUTHENTICATED", stranger.Errors.Text, StringComparison.Ordinal);
     }
 
@@ -58,7 +58,7 @@ public sealed class PythonClientTests
     {
         await using var scenario = new Scenario();
         var wheel = await Build(scenario);
-        var (stranger, address) = await Stranger.Listen(scenario);
+        var (stranger, address) = await PortSquatter.Listen(scenario);
         var client = scenario.Start(
             "client",
             Python,
@@ -68,7 +68,7 @@ public sealed class PythonClientTests
             new("DIVCO_SERVER", address),
             new("DIVCO_TOKEN", "divco_guessed")
         );
-        Assert.NotEqual(0, await client.Exit());
+        Assert.NotEqual(0, await client.WaitForExit());
         Assert.Contains(
             "is held by user 65534, so the token was not sent",
             client.Errors.Text,
@@ -86,7 +86,7 @@ public sealed class PythonClientTests
             Python,
             [Path.Combine(Installation.Repository, "deploy", "python", "build"), scenario.Folder]
         );
-        Assert.True(await build.Exit() == 0, $"{build}");
+        Assert.True(await build.WaitForExit() == 0, $"{build}");
         return build.Output.Lines[^1];
     }
 
@@ -128,7 +128,7 @@ public sealed class PythonClientTests
         if (missing is null)
         {
             var import = scenario.Start("python3", Python, ["-c", "import grpc, google.protobuf"]);
-            missing = await import.Exit() == 0 ? null : import.Errors.Lines[^1];
+            missing = await import.WaitForExit() == 0 ? null : import.Errors.Lines[^1];
         }
 
         Assert.SkipWhen(

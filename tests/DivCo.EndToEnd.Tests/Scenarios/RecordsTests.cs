@@ -35,14 +35,14 @@ public sealed class RecordsTests
     {
         await using var scenario = new Scenario { ServersFindRecords = true };
         var server = await scenario.Server("north");
-        await (await scenario.Submit(_spec, "--id", "other")).Succeeds();
+        await (await scenario.Submit(_spec, "--id", "other")).WaitForSuccess();
         await server.Stop();
         (await scenario.Run(Run(scenario, "original"))).MustSucceed();
         var (original, copy) = (
             Path.Combine(scenario.Results, "original"),
             Path.Combine(scenario.Results, "original-backup")
         );
-        Assert.Equal(0, await scenario.Start("cp", "cp", ["-r", original, copy]).Exit());
+        Assert.Equal(0, await scenario.Start("cp", "cp", ["-r", original, copy]).WaitForExit());
 
         (await Delete("original-backup")).MustSucceed();
         Assert.False(Directory.Exists(copy));
@@ -65,7 +65,7 @@ public sealed class RecordsTests
     [Fact]
     public async Task A_second_machine_is_refused_and_the_first_goes_on()
     {
-        Assert.SkipWhen(Network.Impediment() is not null, $"{Network.Impediment()}");
+        Assert.SkipWhen(Network.FindSkipReason() is not null, $"{Network.FindSkipReason()}");
         await using var scenario = new Scenario { ServersFindRecords = true };
         var first = await scenario.Server("north", devices: 0);
         var sweep = await scenario.Submit(_spec, "--id", "waiting");
@@ -91,14 +91,14 @@ public sealed class RecordsTests
             ]
         );
 
-        Assert.Equal(2, await second.Exit(Deadline.Training));
+        Assert.Equal(2, await second.WaitForExit(Deadline.Training));
         Assert.Contains(
             $"the server north on the machine {Environment.MachineName} uses these records",
             second.Errors.Text,
             StringComparison.Ordinal
         );
         Assert.False(first.Process.HasExited);
-        Assert.Equal(State.Running, (await sweep.Look())!.Status.State);
+        Assert.Equal(State.Running, (await sweep.TryGet())!.Status.State);
     }
 
     private static string[] Run(Scenario scenario, string id) =>

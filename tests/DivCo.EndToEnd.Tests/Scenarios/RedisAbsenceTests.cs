@@ -18,7 +18,7 @@ public sealed class RedisAbsenceTests
 
     private static async Task Away(TimeSpan absence, int steps)
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var tls = await scenario.Secure("submitter");
         var redis = await Redis.Start(
@@ -60,9 +60,9 @@ public sealed class RedisAbsenceTests
             options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. records]
         );
         var south = await scenario.Server("south", options: ["--role", "silo", "--tls", tls, .. records]);
-        var spec = new Undisturbed(Specs.Tiny(steps: steps, every: 50));
+        var spec = new BaselineRun(Specs.Tiny(steps: steps, every: 50));
         var sweep = await scenario.Submit(spec.Spec, "--id", "away");
-        var before = (await sweep.Reaches(step: 10)).Status.Trials[0].Step;
+        var before = (await sweep.WaitForStep(step: 10)).Status.Trials[0].Step;
 
         await redis.Kill();
         var gone = Stopwatch.GetTimestamp();
@@ -73,16 +73,16 @@ public sealed class RedisAbsenceTests
             () => Stopwatch.GetElapsedTime(gone) >= absence,
             absence * 2
         );
-        var during = (await sweep.Look())!.Status.Trials[0];
+        var during = (await sweep.TryGet())!.Status.Trials[0];
         await redis.StartAgain();
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"step {before} when Redis went, {during.Step} (epoch {during.Epoch}) after {Stopwatch.GetElapsedTime(gone).TotalSeconds:0} s without it; a submission meanwhile: {refused.Errors}"
         );
         Assert.True(during.Step > before, $"{during}");
 
-        Assert.Equal(await spec.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await spec.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         (await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny()), "--id", "waits")).MustSucceed();
-        await scenario.Sweep("waits").Succeeds();
+        await scenario.Sweep("waits").WaitForSuccess();
         Assert.All((Server[])[north, south], server => Assert.False(server.Process.HasExited, $"{server.Process}"));
     }
 }

@@ -13,7 +13,7 @@ public sealed class RefusalTests
     {
         await using var scenario = new Scenario();
         var server = await scenario.Server("only");
-        var sockets = ListeningSockets.Of(server.Process.Id);
+        var sockets = ListeningSockets.List(server.Process.Id);
         Assert.Equal(5, sockets.Count);
         Assert.All(sockets, socket => Assert.True(IPAddress.IsLoopback(socket.Address), $"{socket}"));
     }
@@ -57,7 +57,7 @@ public sealed class RefusalTests
         );
         var exchange = IPEndPoint.Parse(server.Exchange!.Authority);
         int[] known = [server.Address.Port, server.Admin.Port];
-        var ports = ListeningSockets.Of(server.Process.Id).Where(port => !known.Contains(port.Port)).ToList();
+        var ports = ListeningSockets.List(server.Process.Id).Where(port => !known.Contains(port.Port)).ToList();
         Assert.Equal(3, ports.Count);
         Assert.Contains(exchange, ports);
         (string Reason, X509Certificate2? Certificate)[] strangers =
@@ -71,18 +71,18 @@ public sealed class RefusalTests
         {
             foreach (var (reason, certificate) in strangers)
             {
-                using var knock = new Knock();
-                Assert.False(await knock.Tls(port, certificate), $"{reason} at {port}");
-                await Logged(server, knock.From, reason);
+                using var probe = new TlsProbe();
+                Assert.False(await probe.Tls(port, certificate), $"{reason} at {port}");
+                await Logged(server, probe.From, reason);
             }
 
-            using var plain = new Knock();
+            using var plain = new TlsProbe();
             Assert.False(await plain.Plain(port));
             await Logged(server, plain.From, "No TLS with");
         }
 
         Array.ForEach(strangers, stranger => stranger.Certificate?.Dispose());
-        using var friend = new Knock();
+        using var friend = new TlsProbe();
         Assert.True(await friend.Tls(exchange, silo));
     }
 
@@ -117,7 +117,7 @@ public sealed class RefusalTests
         Assert.NotEqual(0, (await scenario.Run("list")).ExitCode);
         scenario.Identity = known;
 
-        using var plain = new Knock();
+        using var plain = new TlsProbe();
         Assert.False(await plain.Plain(IPEndPoint.Parse(server.Address.Authority)));
         await Logged(server, plain.From, "No TLS with");
     }
@@ -143,7 +143,7 @@ public sealed class RefusalTests
         foreach (var (folder, reason) in useless)
         {
             var refused = Stranger(scenario, "--tls", folder);
-            Assert.Equal(2, await refused.Exit());
+            Assert.Equal(2, await refused.WaitForExit());
             Assert.Contains(
                 $"silo.crt: other servers would reject this certificate: its certificate 'CN=stranger'",
                 refused.Errors.Text,
@@ -153,7 +153,7 @@ public sealed class RefusalTests
         }
 
         // These two servers find no error in their own settings, but the cluster refuses them.
-        await foreign.Says("Rejected the certificate of the silo", Deadline.Training);
+        await foreign.WaitForLine("Rejected the certificate of the silo", Deadline.Training);
         await Deadline.Until(
             "both to be refused",
             () => Refused() >= before + 2,

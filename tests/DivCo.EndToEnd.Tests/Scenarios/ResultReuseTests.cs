@@ -19,11 +19,11 @@ public sealed class ResultReuseTests
         }
 
         await scenario.Server("only", devices: 1);
-        var first = await (await scenario.Submit(Spec(images, steps: 10), "--id", "first")).Succeeds();
+        var first = await (await scenario.Submit(Spec(images, steps: 10), "--id", "first")).WaitForSuccess();
         Assert.All(first.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
 
         // The second sweep trains nothing. It has its own copy of the results, so the first sweep can be deleted.
-        var second = await (await scenario.Submit(Spec(images, steps: 10), "--id", "second")).Succeeds();
+        var second = await (await scenario.Submit(Spec(images, steps: 10), "--id", "second")).WaitForSuccess();
         Assert.Equal(Table(first), Table(second));
         Assert.All(second.Status.Trials, trial => Assert.Null(trial.StartedAt));
         var why = await scenario.Run("why", "second/1");
@@ -37,8 +37,8 @@ public sealed class ResultReuseTests
 
         // A longer trial continues from the last step of the shorter one, even though the longer one itself writes
         // no checkpoint at that step. Its weights must equal those of a trial that was trained from the start.
-        var longer = await (await scenario.Submit(Spec(images, steps: 14), "--id", "longer")).Succeeds();
-        var fresh = await (await scenario.Submit(Spec(images, steps: 14), "--id", "fresh", "--fresh")).Succeeds();
+        var longer = await (await scenario.Submit(Spec(images, steps: 14), "--id", "longer")).WaitForSuccess();
+        var fresh = await (await scenario.Submit(Spec(images, steps: 14), "--id", "fresh", "--fresh")).WaitForSuccess();
         Assert.Equal(Table(fresh), Table(longer));
         why = await scenario.Run("why", "longer/0");
         Assert.Contains("10 steps of second/0", why.Output, StringComparison.Ordinal);
@@ -46,7 +46,7 @@ public sealed class ResultReuseTests
 
         // If one image differs, the trial is trained again.
         WriteImage(Path.Combine(images, "b", "7.png"), 255);
-        var changed = await (await scenario.Submit(Spec(images, steps: 10), "--id", "changed")).Succeeds();
+        var changed = await (await scenario.Submit(Spec(images, steps: 10), "--id", "changed")).WaitForSuccess();
         Assert.All(changed.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
         Assert.Empty(Table(changed).Intersect(Table(second)));
     }

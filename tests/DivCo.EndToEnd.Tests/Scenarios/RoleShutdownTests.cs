@@ -20,16 +20,16 @@ public sealed class RoleShutdownTests
         var north = await scenario.Server("north", options: ["--role", "silo"]);
         await scenario.Server("south", options: ["--role", "silo"]);
         var gate = await scenario.Server("gate", options: ["--role", "gateway"]);
-        var sweep = await scenario.Submit(Undisturbed.Elastic.Spec, "--id", "orderly");
+        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "orderly");
         foreach (var server in (Server[])[gate, control, north])
         {
-            var before = (await sweep.Becomes("train", it => it.Status.Trials is [{ Devices.Count: > 0, Step: > 5 }]))
+            var before = (await sweep.WaitUntil("train", it => it.Status.Trials is [{ Devices.Count: > 0, Step: > 5 }]))
                 .Status
                 .Trials[0]
                 .Step;
             await End(server);
             await server.Start();
-            var after = (await sweep.Becomes("go on", it => it.Status.Trials is [{ } trial] && trial.Step > before))
+            var after = (await sweep.WaitUntil("go on", it => it.Status.Trials is [{ } trial] && trial.Step > before))
                 .Status
                 .Trials[0];
             TestContext.Current.TestOutputHelper?.WriteLine(
@@ -37,7 +37,7 @@ public sealed class RoleShutdownTests
             );
         }
 
-        Assert.Equal(await Undisturbed.Elastic.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await BaselineRun.Elastic.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
     }
 
     /// <summary>
@@ -62,7 +62,7 @@ public sealed class RoleShutdownTests
             seen.Add(await Readiness(http, server));
         }
 
-        Assert.Equal(0, await server.Process.Exit());
+        Assert.Equal(0, await server.Process.WaitForExit());
         var took = Stopwatch.GetElapsedTime(started);
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"{server.Name}: exit 0 after {took.TotalSeconds:0.0} s; readiness: {string.Join(", ", seen.CountBy(status => $"{status?.ToString() ?? "no answer"}").Select(count => $"{count.Value} x {count.Key}"))}"

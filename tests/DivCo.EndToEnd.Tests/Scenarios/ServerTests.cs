@@ -61,7 +61,7 @@ public sealed class ServerTests
         string[] options = ["--devices", "sim:1", "--idle-minutes", "0.01"];
         using var server = new Server(scenario, "spare", devices: 1, node: null, options);
         server.Begin();
-        Assert.Equal(0, await server.Process.Exit());
+        Assert.Equal(0, await server.Process.WaitForExit());
     }
 
     [Fact]
@@ -70,7 +70,7 @@ public sealed class ServerTests
         await using var scenario = new Scenario();
         var server = await scenario.Server("only", devices: 2);
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "files");
-        var trial = (await sweep.Succeeds()).Status.Trials.Single();
+        var trial = (await sweep.WaitForSuccess()).Status.Trials.Single();
         await Deadline.Until("the files of the ended trial to be closed", () =>
             !new DirectoryInfo($"/proc/{server.Process.Id}/fd")
                 .EnumerateFileSystemInfos()
@@ -125,7 +125,7 @@ public sealed class ServerTests
         }
 
         var sweep = await scenario.Submit(Specs.Tiny(steps: 100_000, every: 100_000), "--id", "later");
-        await sweep.Reaches(step: 4);
+        await sweep.WaitForStep(step: 4);
         await Task.WhenAll(scenario.Servers.Select(server => server.Stop()));
         Assert.All(scenario.Servers, server =>
             Assert.DoesNotContain("are still on this silo after", server.Process.Errors.Text)
@@ -144,7 +144,7 @@ public sealed class ServerTests
         Assert.InRange(step, 4, 99_999);
 
         await Task.WhenAll(scenario.Servers.Select(server => server.Start()));
-        await sweep.Reaches(step: step + 4);
+        await sweep.WaitForStep(step: step + 4);
         await sweep.Stop();
         Assert.Contains(scenario.Servers, server =>
             server.Process.Errors.Text.Contains($"starts from the checkpoint {left}", StringComparison.Ordinal)

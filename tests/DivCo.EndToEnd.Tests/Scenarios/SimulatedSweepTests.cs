@@ -63,7 +63,7 @@ public sealed class SimulatedSweepTests
     {
         if (inRedis)
         {
-            Redis.MustBeThere();
+            Redis.SkipIfMissing();
         }
 
         await using var scenario = new Scenario();
@@ -74,15 +74,15 @@ public sealed class SimulatedSweepTests
         var sweep = await scenario.Submit(spec);
         for (var killed = 0; killed < kills; killed++)
         {
-            var seen = (await sweep.Becomes("be there", _ => true)).Status.Counts.Succeeded;
-            await sweep.Becomes("have come further", now =>
+            var seen = (await sweep.WaitUntil("be there", _ => true)).Status.Counts.Succeeded;
+            await sweep.WaitUntil("have come further", now =>
                 now.Status.Counts.Succeeded > seen || now.Status.State == State.Succeeded
             );
             await server.Kill();
             await server.Start();
         }
 
-        var ended = await sweep.Succeeds();
+        var ended = await sweep.WaitForSuccess();
         var decisions = ended.Status.Trials.Select(
             (trial, index) =>
                 string.Join(

@@ -12,7 +12,7 @@ public sealed class StartRefusalTests
     [Fact]
     public async Task A_Redis_that_cannot_be_used_is_named_with_the_reason()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario, "--requirepass", "correct");
         var old = new AgedRedis(redis.Endpoints);
@@ -43,13 +43,13 @@ public sealed class StartRefusalTests
     [Trait("speed", "long")]
     public async Task A_second_silo_of_a_name_is_refused_and_the_first_goes_on()
     {
-        Redis.MustBeThere();
+        Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
         var first = await scenario.Server("north", devices: 0, options: records);
         var second = Start(scenario, "north", records);
-        Assert.Equal(2, await second.Exit());
+        Assert.Equal(2, await second.WaitForExit());
         Assert.Contains(
             "--name north: a silo with this name is already running at",
             second.Errors.Text,
@@ -74,7 +74,7 @@ public sealed class StartRefusalTests
             "--redis-password-file",
             password
         );
-        Assert.Equal(2, await server.Exit());
+        Assert.Equal(2, await server.WaitForExit());
         Assert.All(reasons, reason => Assert.Contains(reason, server.Errors.Text, StringComparison.Ordinal));
         Assert.Single(server.Errors.Lines);
         TestContext.Current.TestOutputHelper?.WriteLine(server.Errors.Text);

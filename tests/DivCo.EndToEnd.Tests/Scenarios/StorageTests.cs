@@ -12,7 +12,7 @@ public sealed class StorageTests
 {
     private const int Steps = 200;
 
-    private static readonly Undisturbed _undisturbed = new(Specs.Tiny(steps: Steps, every: 20));
+    private static readonly BaselineRun _undisturbed = new(Specs.Tiny(steps: Steps, every: 20));
 
     public enum Trouble
     {
@@ -33,7 +33,7 @@ public sealed class StorageTests
         await scenario.Server("north");
         await scenario.Server("south");
         var sweep = await scenario.Submit(_undisturbed.Spec, "--id", "paused");
-        await sweep.HasCheckpoint(20);
+        await sweep.WaitForCheckpoint(20);
         if (trouble == Trouble.ResultsReadOnly)
         {
             disk.MakeReadOnly();
@@ -59,8 +59,8 @@ public sealed class StorageTests
             disk.Empty();
         }
 
-        var trial = (await sweep.Succeeds()).Status.Trials.Single();
-        Assert.Equal(await _undisturbed.Hashes(), Hashes.Of((await sweep.Look())!));
+        var trial = (await sweep.WaitForSuccess()).Status.Trials.Single();
+        Assert.Equal(await _undisturbed.Hashes(), Hashes.From((await sweep.TryGet())!));
         Assert.Equal(paused.Epoch, trial.Epoch);
         Assert.Equal(Enumerable.Range(1, Steps / 2).Select(i => 2 * i), Lines(scenario, ofCheckpoints: false));
         Assert.Equal(Enumerable.Range(1, Steps / 20).Select(i => 20 * i), Lines(scenario, ofCheckpoints: true));
@@ -68,8 +68,8 @@ public sealed class StorageTests
             Steps / 20,
             Directory.GetFiles(Path.Combine(scenario.Results, "paused", "trials", "0", "samples"), "step-*.png").Length
         );
-        Assert.All(await sweep.Checkpoints(), checkpoint => CheckpointFiles.MustVerify(checkpoint.Path));
-        var kept = (await sweep.Checkpoints()).Select(checkpoint => checkpoint.Name).ToList();
+        Assert.All(await sweep.ListCheckpoints(), checkpoint => CheckpointFiles.MustVerify(checkpoint.Path));
+        var kept = (await sweep.ListCheckpoints()).Select(checkpoint => checkpoint.Name).ToList();
         await Deadline.Until("what the ledger dropped to be deleted", () =>
             CheckpointFiles
                 .Names(scenario, "paused")
@@ -86,19 +86,19 @@ public sealed class StorageTests
         using var disk = SmallDisk.Mount(scenario.Results);
         await scenario.Server("north", devices: 2);
         var sweep = await scenario.Submit(_undisturbed.Spec, "--id", "paused");
-        await sweep.HasCheckpoint(20);
+        await sweep.WaitForCheckpoint(20);
         disk.Fill();
         await IsPaused(sweep);
         var stopped = (await sweep.Stop()).Status.Trials.Single();
         Assert.Contains("stopped on request while it cannot write", stopped.Reason);
         disk.Empty();
         await sweep.Resume();
-        Assert.Equal(await _undisturbed.Hashes(), Hashes.Of(await sweep.Succeeds()));
+        Assert.Equal(await _undisturbed.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, Steps / 2).Select(i => 2 * i), Lines(scenario, ofCheckpoints: false));
     }
 
-    private static Task<Sweep> IsPaused(SweepStory sweep) =>
-        sweep.Becomes("be paused", it =>
+    private static Task<Sweep> IsPaused(SweepDriver sweep) =>
+        sweep.WaitUntil("be paused", it =>
             it.Status.Trials is [{ } trial] && trial.Waiting.StartsWith("cannot write", StringComparison.Ordinal)
         );
 

@@ -24,10 +24,10 @@ public sealed class SweepLifeTests
             "--id",
             "asha"
         );
-        await sweep.Becomes("have a paused trial", now => now.Status.Counts.Paused > 0);
+        await sweep.WaitUntil("have a paused trial", now => now.Status.Counts.Paused > 0);
         await server.Kill();
         await scenario.Server("next", devices: 2);
-        var halted = (await sweep.Succeeds()).Status.Trials;
+        var halted = (await sweep.WaitForSuccess()).Status.Trials;
         Assert.Equal(9, halted.Count);
         Assert.Contains(halted, trial =>
             trial.State == State.Stopped && trial.Reason.StartsWith("rank ", StringComparison.Ordinal)
@@ -41,11 +41,11 @@ public sealed class SweepLifeTests
         }
 
         (await scenario.Run("extend", "asha", "--trials", "1")).MustSucceed();
-        var after = await sweep.Becomes("have ten trials and end", now =>
+        var after = await sweep.WaitUntil("have ten trials and end", now =>
             now.Status.Trials.Count == 10 && now.Status.State == State.Succeeded
         );
         var whole = await scenario.Submit(spec, "--id", "whole");
-        var undisturbed = (await whole.Succeeds())
+        var undisturbed = (await whole.WaitForSuccess())
             .Status.Trials.Take(9)
             .ToDictionary(trial => trial.Id.Split('/')[1], trial => trial.Checkpoint.WeightsSha256);
         var finished = after.Status.Trials.Take(9).Where(trial => trial.State == State.Succeeded).ToList();
@@ -73,13 +73,13 @@ public sealed class SweepLifeTests
         await using var scenario = new Scenario();
         var server = await scenario.Server("only", devices: 1);
         var sweep = await scenario.Submit(Specs.Tiny(steps: 20, workers: 1, every: 10), "--id", "short");
-        await sweep.Succeeds();
+        await sweep.WaitForSuccess();
         (await scenario.Run("add", "short", "--from", "0", "--steps", "40")).MustSucceed();
-        await sweep.HasCheckpoint(30, trial: 1);
+        await sweep.WaitForCheckpoint(30, trial: 1);
         await server.Kill();
         await scenario.Server("next", devices: 1);
         var longer = (
-            await sweep.Becomes("have trained the second trial", now =>
+            await sweep.WaitUntil("have trained the second trial", now =>
                 now.Status.State == State.Succeeded && now.Status.Trials.Count == 2
             )
         )
@@ -87,7 +87,9 @@ public sealed class SweepLifeTests
             .Trials[1];
         Assert.Equal((40, 0), (longer.Step, longer.From));
         var whole = (
-            await (await scenario.Submit(Specs.Tiny(steps: 40, workers: 1, every: 10), "--id", "whole")).Succeeds()
+            await (
+                await scenario.Submit(Specs.Tiny(steps: 40, workers: 1, every: 10), "--id", "whole")
+            ).WaitForSuccess()
         )
             .Status
             .Trials[0];

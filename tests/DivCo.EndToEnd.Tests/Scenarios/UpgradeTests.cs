@@ -30,7 +30,7 @@ public sealed class UpgradeTests
         // bits. So a user must decide whether the sweep continues anyway or starts again.
         var waits = await Waits(scenario.Sweep("interrupted"));
         Assert.True(waits.Status.Trials.Single().Checkpoint.Step >= 100, $"{waits}");
-        var ended = (await scenario.Sweep("ended").Look())!;
+        var ended = (await scenario.Sweep("ended").TryGet())!;
         Assert.Equal(State.Succeeded, ended.Status.State);
         Assert.All(ended.Status.Trials, trial => Assert.Equal(4, trial.Checkpoint.Step));
         (await scenario.Run("checkpoints", "download", "ended/1", "--to", "copy")).MustSucceed();
@@ -43,7 +43,7 @@ public sealed class UpgradeTests
         // The earlier release stopped this sweep at step 162. Now it must continue from there.
         var stopped = scenario.Sweep("stopped");
         (await scenario.Run("resume", "stopped", "--inexact")).MustSucceed();
-        var goes = await stopped.HasCheckpoint(200);
+        var goes = await stopped.WaitForCheckpoint(200);
         Assert.Contains(
             "step-000162",
             string.Join(
@@ -76,15 +76,15 @@ public sealed class UpgradeTests
         foreach (var name in _sweeps)
         {
             Assert.Contains($"{name}-finished", listed.Output, StringComparison.Ordinal);
-            var finished = await scenario.Sweep($"{name}-finished").Succeeds();
+            var finished = await scenario.Sweep($"{name}-finished").WaitForSuccess();
             Assert.Equal(before[name], finished.Status.Trials.Single().Metrics);
             Assert.Null(finished.Status.TimeSpent); // unknown, not zero
-            await scenario.Sweep($"{name}-stopped").EndsAs(State.Stopped);
+            await scenario.Sweep($"{name}-stopped").WaitForEnd(State.Stopped);
             await Waits(scenario.Sweep($"{name}-interrupted"));
         }
 
         (await scenario.Run("resume", "serve-paired-interrupted", "--inexact")).MustSucceed();
-        var continued = await scenario.Sweep("serve-paired-interrupted").Succeeds();
+        var continued = await scenario.Sweep("serve-paired-interrupted").WaitForSuccess();
         Assert.True(
             continued.Status.TimeSpent is { IsPartial: true, DeviceSeconds: > 0 },
             $"{continued.Status.TimeSpent}"
@@ -106,7 +106,7 @@ public sealed class UpgradeTests
 
         foreach (var id in unfinished)
         {
-            await scenario.Sweep(id).Succeeds();
+            await scenario.Sweep(id).WaitForSuccess();
         }
     }
 
@@ -155,7 +155,7 @@ public sealed class UpgradeTests
             "Records",
             $"{release}.tar.xz"
         );
-        Assert.Equal(0, await scenario.Start("tar", "tar", ["-xJf", archive, "-C", scenario.Folder]).Exit());
+        Assert.Equal(0, await scenario.Start("tar", "tar", ["-xJf", archive, "-C", scenario.Folder]).WaitForExit());
     }
 
     /// <summary>Returns the names and SHA-256 hashes of all files below a folder, except keys.</summary>
@@ -170,8 +170,8 @@ public sealed class UpgradeTests
         );
 
     /// <summary>Waits until a sweep says that a user must decide how it continues.</summary>
-    private static Task<Sweep> Waits(SweepStory story) =>
-        story.Becomes("say for what it waits", sweep =>
+    private static Task<Sweep> Waits(SweepDriver driver) =>
+        driver.WaitUntil("say for what it waits", sweep =>
             sweep.Status.Trials.Any(trial => trial.Waiting.Contains("--inexact", StringComparison.Ordinal))
         );
 

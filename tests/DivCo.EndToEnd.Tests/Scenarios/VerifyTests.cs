@@ -67,9 +67,9 @@ public sealed class VerifyTests
                 "2",
             ]
         );
-        await proof.Says("  step ", Processes.Deadline.Training);
+        await proof.WaitForLine("  step ", Processes.Deadline.Training);
         proof.Send(Processes.Signal.Interrupt);
-        Assert.Equal(130, await proof.Exit());
+        Assert.Equal(130, await proof.WaitForExit());
         Assert.Empty(scenario.Processes.Running("divco-server"));
         Assert.Empty(Directory.GetFileSystemEntries(temporary, "divco-verify-*"));
     }

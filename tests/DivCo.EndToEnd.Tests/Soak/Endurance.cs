@@ -15,7 +15,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
     private const int Kinds = 4;
     private static readonly TimeSpan _longerThanALease = TimeSpan.FromSeconds(12);
 
-    public static Undisturbed Undisturbed { get; } =
+    public static BaselineRun Baseline { get; } =
         new(
             Specs
                 .Tiny(steps: 120, every: 20)
@@ -37,13 +37,13 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
     }
 
     /// <summary>Trains and disturbs one sweep, then measures the resources that the first server uses.</summary>
-    public async Task<EnduranceSample> Tell(int story, Hashes undisturbed)
+    public async Task<EnduranceSample> RunSweep(int runNumber, Hashes baseline)
     {
-        var (id, started) = ($"story-{story}", Stopwatch.GetTimestamp());
-        var sweep = await scenario.Submit(Undisturbed.Spec, "--id", id);
-        await sweep.Reaches(step: 10 + (new Random(story).Next(5) * 15));
-        var kind = await Disturb(story, sweep);
-        var isEqual = Hashes.Of(await sweep.Succeeds()) == undisturbed;
+        var (id, started) = ($"story-{runNumber}", Stopwatch.GetTimestamp());
+        var sweep = await scenario.Submit(Baseline.Spec, "--id", id);
+        await sweep.WaitForStep(step: 10 + (new Random(runNumber).Next(5) * 15));
+        var kind = await Disturb(runNumber, sweep);
+        var isEqual = Hashes.From(await sweep.WaitForSuccess()) == baseline;
         if (isEqual)
         {
             (await scenario.Run("delete", id, "--yes")).MustSucceed();
@@ -51,7 +51,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
 
         return new EnduranceSample(
             steady.Process.Id,
-            story,
+            runNumber,
             kind,
             Stopwatch.GetElapsedTime(started).TotalSeconds,
             isEqual,
@@ -63,9 +63,9 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
         );
     }
 
-    private async Task<string> Disturb(int story, SweepStory sweep)
+    private async Task<string> Disturb(int runNumber, SweepDriver sweep)
     {
-        switch (story % Kinds)
+        switch (runNumber % Kinds)
         {
             case 0:
                 await other.Kill();
@@ -85,13 +85,13 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
                 return "SIGSTOP for 12 s";
             case 2:
                 disk.Fill();
-                await sweep.Becomes("wait for the disk, or be over", it =>
+                await sweep.WaitUntil("wait for the disk, or be over", it =>
                     it.Status.State == Protocol.V1.State.Succeeded || it.Status.Trials is [{ Waiting: not "" }]
                 );
                 disk.Empty();
                 return "full disk";
             default:
-                await redis.ForgetLastSecond();
+                await redis.SimulatePowerFailure();
                 return "Redis forgets a second";
         }
     }

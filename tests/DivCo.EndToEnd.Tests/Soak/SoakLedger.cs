@@ -33,16 +33,16 @@ internal static class SoakLedger
     private static string Samples => Path.Combine(Folder, "endurance.jsonl");
 
     /// <summary>Returns the hashes with which every training run must end. They are computed once for all soak tests.</summary>
-    public static async Task<Hashes> Undisturbed(Undisturbed? story = null)
+    public static async Task<Hashes> GetBaselineHashes(BaselineRun? baseline = null)
     {
-        story ??= SoakStory.Undisturbed;
-        var spec = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(story.Spec)))[..12];
+        baseline ??= SoakRun.Baseline;
+        var spec = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(baseline.Spec)))[..12];
         var file = Path.Combine(Folder, $"undisturbed-{spec}.json");
         if (!File.Exists(file))
         {
             await File.WriteAllTextAsync(
                 file,
-                JsonSerializer.Serialize(await story.Hashes()),
+                JsonSerializer.Serialize(await baseline.Hashes()),
                 TestContext.Current.CancellationToken
             );
         }
@@ -75,6 +75,6 @@ internal static class SoakLedger
     private static void WriteTable() =>
         File.WriteAllText(
             Path.Combine(Folder, "table.md"),
-            SoakTable.Of(Read()) + EnduranceSample.Table(ReadSamples())
+            SoakTable.Format(Read()) + EnduranceSample.Table(ReadSamples())
         );
 }

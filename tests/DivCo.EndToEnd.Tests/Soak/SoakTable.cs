@@ -19,7 +19,7 @@ internal static class SoakTable
 
         """;
 
-    public static string Of(IReadOnlyList<SoakEvent> events) =>
+    public static string Format(IReadOnlyList<SoakEvent> events) =>
         Header + string.Concat(events.GroupBy(one => one.Kind).SelectMany(Rows)) + Legend;
 
     private static IEnumerable<string> Rows(IGrouping<string, SoakEvent> kind)
@@ -35,12 +35,12 @@ internal static class SoakTable
     private static string Row(string name, List<SoakEvent> events)
     {
         var seconds = events.Select(one => one.Seconds).Order().ToList();
-        var stories = events.GroupBy(one => one.Story).Select(story => story.First()).ToList();
+        var runs = events.GroupBy(one => one.Story).Select(run => run.First()).ToList();
         var median = (seconds[(seconds.Count - 1) / 2] + seconds[seconds.Count / 2]) / 2;
         return string.Create(
             CultureInfo.InvariantCulture,
-            $"| {name} | {events.Count} | {stories.Count} | {(events.All(one => one.HashEqual) ? "yes" : "NO")} | {median:0.0} s | {seconds[^1]:0.0} s "
-                + $"| {stories.Sum(story => story.SamplesLost)} | {stories.Sum(story => story.SamplesTwice)} | {events.Min(one => one.Load):0}-{events.Max(one => one.Load):0} |\n"
+            $"| {name} | {events.Count} | {runs.Count} | {(events.All(one => one.HashEqual) ? "yes" : "NO")} | {median:0.0} s | {seconds[^1]:0.0} s "
+                + $"| {runs.Sum(run => run.SamplesLost)} | {runs.Sum(run => run.SamplesTwice)} | {events.Min(one => one.Load):0}-{events.Max(one => one.Load):0} |\n"
         );
     }
 }

@@ -29,51 +29,53 @@ public sealed class SoakTests
     [Fact(Explicit = true)]
     public Task Kills() => Repeat("kill -9", 20, async (scenario, number, left) =>
         {
-            var run = new LocalRun(scenario, SoakStory.Undisturbed.Spec, Id, Processes);
-            var story = Begin("kill -9", number, scenario, run);
+            var run = new LocalRun(scenario, SoakRun.Baseline.Spec, Id, Processes);
+            var soakRun = Begin("kill -9", number, scenario, run);
             while (
-                story.Count < Math.Min(left, MaxKills)
-                && await story.Victim(servers => Living(run, servers[story.Draw.Next(servers.Count)])) is { } victim
+                soakRun.Count < Math.Min(left, MaxKills)
+                && await soakRun.ChooseVictim(servers => Living(run, servers[soakRun.Draw.Next(servers.Count)]))
+                    is { } victim
             )
             {
-                await story.Disturb(victim, () => Signals.Send(run.ProcessOf(victim)!.Value, Signal.Kill));
+                await soakRun.Disturb(victim, () => Signals.Send(run.ProcessOf(victim)!.Value, Signal.Kill));
             }
 
-            await story.End(Hashes.Of(await run.End()));
+            await soakRun.End(Hashes.From(await run.End()));
         });
 
     [Fact(Explicit = true)]
     public Task Coordinators() => Repeat("kill -9 of the coordinator's process", 5, async (scenario, number, left) =>
         {
-            var run = new LocalRun(scenario, SoakStory.Undisturbed.Spec, Id, Processes);
-            var story = Begin("kill -9 of the coordinator's process", number, scenario, run);
+            var run = new LocalRun(scenario, SoakRun.Baseline.Spec, Id, Processes);
+            var soakRun = Begin("kill -9 of the coordinator's process", number, scenario, run);
             while (
-                story.Count < Math.Min(left, MaxKills)
-                && await story.Victim(servers =>
+                soakRun.Count < Math.Min(left, MaxKills)
+                && await soakRun.ChooseVictim(servers =>
                     run.Whereabouts.Coordinator is { } it && servers.Contains(it) ? Living(run, it) : null
                 )
                     is { } victim
             )
             {
-                await story.Disturb(victim, () => Signals.Send(run.ProcessOf(victim)!.Value, Signal.Kill));
+                await soakRun.Disturb(victim, () => Signals.Send(run.ProcessOf(victim)!.Value, Signal.Kill));
             }
 
-            await story.End(Hashes.Of(await run.End()));
+            await soakRun.End(Hashes.From(await run.End()));
         });
 
     [Fact(Explicit = true)]
     public Task Pauses() => Repeat("SIGSTOP for 12 s", 5, async (scenario, number, left) =>
         {
-            var run = new LocalRun(scenario, SoakStory.Undisturbed.Spec, Id, Processes);
-            var story = Begin("SIGSTOP for 12 s", number, scenario, run);
+            var run = new LocalRun(scenario, SoakRun.Baseline.Spec, Id, Processes);
+            var soakRun = Begin("SIGSTOP for 12 s", number, scenario, run);
             while (
-                story.Count < left
-                && await story.Victim(servers => Living(run, servers[story.Draw.Next(servers.Count)])) is { } victim
+                soakRun.Count < left
+                && await soakRun.ChooseVictim(servers => Living(run, servers[soakRun.Draw.Next(servers.Count)]))
+                    is { } victim
             )
             {
                 var process = run.ProcessOf(victim)!.Value;
                 var rest = Task.CompletedTask;
-                await story.Disturb(victim, () =>
+                await soakRun.Disturb(victim, () =>
                 {
                     Signals.Send(process, Signal.Stop);
                     rest = Task.Delay(_longerThanALease);
@@ -89,13 +91,13 @@ public sealed class SoakTests
                 );
             }
 
-            await story.End(Hashes.Of(await run.End()));
+            await soakRun.End(Hashes.From(await run.End()));
         });
 
     [Fact(Explicit = true)]
     public Task Partitions()
     {
-        Assert.SkipWhen(Network.Impediment() is not null, Network.Impediment() ?? "");
+        Assert.SkipWhen(Network.FindSkipReason() is not null, Network.FindSkipReason() ?? "");
         return Repeat("partition", 5, async (scenario, number, left) =>
         {
             using var network = new Network();
@@ -104,21 +106,21 @@ public sealed class SoakTests
                 await scenario.Server(name, node: network.Node(name));
             }
 
-            var sweep = await scenario.Submit(SoakStory.Undisturbed.Spec, "--id", Id);
-            var story = new SoakStory(
+            var sweep = await scenario.Submit(SoakRun.Baseline.Spec, "--id", Id);
+            var soakRun = new SoakRun(
                 "partition",
                 number,
                 new LossReports(scenario.Results, Id),
-                scenario.Whereabouts(Id),
+                scenario.FindPlacement(Id),
                 () => null
             );
             while (
-                story.Count < left
-                && await story.Victim(servers => servers[story.Draw.Next(servers.Count)]) is { } victim
+                soakRun.Count < left
+                && await soakRun.ChooseVictim(servers => servers[soakRun.Draw.Next(servers.Count)]) is { } victim
             )
             {
                 var server = scenario.Servers.Single(server => server.Name == victim);
-                await story.Disturb(victim, server.Node!.Isolate);
+                await soakRun.Disturb(victim, server.Node!.Isolate);
                 server.Node.Rejoin();
 
                 // While the network was split, the servers on one side were declared dead.
@@ -130,7 +132,7 @@ public sealed class SoakTests
                 }
             }
 
-            await story.End(Hashes.Of(await sweep.Succeeds()));
+            await soakRun.End(Hashes.From(await sweep.WaitForSuccess()));
         });
     }
 
@@ -141,8 +143,8 @@ public sealed class SoakTests
     [Fact(Explicit = true)]
     public async Task Endurance()
     {
-        Redis.MustBeThere();
-        var undisturbed = await SoakLedger.Undisturbed(Soak.Endurance.Undisturbed);
+        Redis.SkipIfMissing();
+        var baseline = await SoakLedger.GetBaselineHashes(Soak.Endurance.Baseline);
         var (started, number) = (
             Stopwatch.GetTimestamp(),
             SoakLedger.ReadSamples().Select(sample => sample.Story).DefaultIfEmpty(0).Max()
@@ -156,7 +158,7 @@ public sealed class SoakTests
             && Stopwatch.GetElapsedTime(started) < _limit
         )
         {
-            life.Add(await endurance.Tell(++number, undisturbed));
+            life.Add(await endurance.RunSweep(++number, baseline));
             SoakLedger.Add(life[^1]);
             Assert.True(life[^1].HashEqual, $"{life[^1]}");
         }
@@ -180,15 +182,15 @@ public sealed class SoakTests
         }
     }
 
-    private static SoakStory Begin(string kind, int number, Scenario scenario, LocalRun run) =>
+    private static SoakRun Begin(string kind, int number, Scenario scenario, LocalRun run) =>
         new(kind, number, new LossReports(scenario.Results, Id), run.Whereabouts, () => run.LastWords);
 
     /// <summary>Returns the server if it's running. Null while it restarts.</summary>
     private static string? Living(LocalRun run, string server) => run.ProcessOf(server) is null ? null : server;
 
-    private static async Task Repeat(string kind, int wanted, Func<Scenario, int, int, Task> tell)
+    private static async Task Repeat(string kind, int wanted, Func<Scenario, int, int, Task> runOnce)
     {
-        await SoakLedger.Undisturbed();
+        await SoakLedger.GetBaselineHashes();
         var started = Stopwatch.GetTimestamp();
         var number = SoakLedger.Read().Where(one => one.Kind == kind).Select(one => one.Story).DefaultIfEmpty(0).Max();
         while (
@@ -197,7 +199,7 @@ public sealed class SoakTests
         )
         {
             await using var scenario = new Scenario();
-            await tell(scenario, ++number, left);
+            await runOnce(scenario, ++number, left);
         }
     }
 }

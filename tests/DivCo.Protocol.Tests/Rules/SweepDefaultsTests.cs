@@ -35,7 +35,7 @@ public sealed class SweepDefaultsTests
                 "reconstruction",
             ],
             ParameterPath.All.Where(path =>
-                TrialFields.Of(path).Default?.Implied is null && ParameterPath.Get(complete.Trial, path) is null
+                TrialFields.Get(path).Default?.Implied is null && ParameterPath.Get(complete.Trial, path) is null
             )
         );
         Assert.Equal(

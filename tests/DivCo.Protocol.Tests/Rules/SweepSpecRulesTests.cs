@@ -405,11 +405,11 @@ public sealed class SweepSpecRulesTests
         var spec = new SweepSpec();
         for (var i = 0; i < 8; i++)
         {
-            Assert.Equal(1L << (8 * i), GridSize.Of(spec));
+            Assert.Equal(1L << (8 * i), GridSize.Compute(spec));
             spec.Parameters.Add($"p{i}", new ParameterSpec { Values = { Enumerable.Repeat(Value.ForNumber(1), 256) } });
         }
 
-        Assert.Equal(long.MaxValue, GridSize.Of(spec));
+        Assert.Equal(long.MaxValue, GridSize.Compute(spec));
     }
 
     [Fact]

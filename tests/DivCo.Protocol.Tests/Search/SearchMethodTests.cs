@@ -82,7 +82,7 @@ public sealed class SearchMethodTests
             .Range(0, 6)
             .Select(index =>
                 SearchMethods
-                    .Of(SearchMethods.Grid)
+                    .Get(SearchMethods.Grid)
                     .Method.Next(space, new SearchResults(0, index, [], []), default)
                     .Parameters
             );
@@ -97,7 +97,7 @@ public sealed class SearchMethodTests
         var problem = SearchProblem.All.First(one => one.Name == name);
         var regrets = Enumerable
             .Range(0, seeds)
-            .Select(seed => problem.Search(SearchMethods.Of(method).Method, (ulong)seed, atOnce: 1, budgets))
+            .Select(seed => problem.Search(SearchMethods.Get(method).Method, (ulong)seed, atOnce: 1, budgets))
             .ToList();
         for (var i = 0; i < budgets.Length; i++)
         {
@@ -113,11 +113,11 @@ public sealed class SearchMethodTests
     }
 
     private static Proposal Next(string name, SearchSpace space, SearchResults results) =>
-        SearchMethods.Of(name).Method.Next(space, results, new Draws(results.Seed, results.Index, "search"));
+        SearchMethods.Get(name).Method.Next(space, results, new Draws(results.Seed, results.Index, "search"));
 
     private static SearchResults Known(SearchProblem problem, int trials, ulong seed)
     {
-        var chance = SearchMethods.Of(SearchMethods.Random).Method;
+        var chance = SearchMethods.Get(SearchMethods.Random).Method;
         return new SearchResults(
             seed,
             trials,

@@ -45,7 +45,7 @@ public sealed class SearchSpaceTests
                 """
             )
         );
-        var space = SweepSpace.Of(spec);
+        var space = SweepSpace.Create(spec);
         Assert.Equal(
             ["lambda_ms", "objective", "optimizer.lr", "tau"],
             space.Dimensions.Select(dimension => dimension.Path)

@@ -57,7 +57,7 @@ public sealed class SearchTableTests
         var regrets = new double[Seeds][];
         Parallel.For(0, Seeds, seed =>
             regrets[seed] = problem.Search(
-                SearchMethods.Of(column.Method).Method,
+                SearchMethods.Get(column.Method).Method,
                 (ulong)seed,
                 atOnce: 1,
                 column.Budgets

@@ -60,7 +60,7 @@ internal static class StoppingProblem
                     .GroupBy(index => reached[index].Count)
                     .OrderByDescending(group => group.Key)
                     .Select(group => group.OrderBy(index => reached[index][^1].Score).First())
-                    .Where(index => Judge(now, index) == TrialAction.Continue)
+                    .Where(index => Decide(now, index) == TrialAction.Continue)
                     .Select(index => (int?)index)
                     .FirstOrDefault();
                 if (next is null && reached.Count == Trials)
@@ -90,11 +90,11 @@ internal static class StoppingProblem
                 reached[index].Add((reached[index].Count + 1, truths[index].Values[reached[index].Count]));
                 made++;
                 var now = State();
-                var fate = reached[index].Count == Reports ? TrialAction.Stop : Judge(now, index);
-                if (fate != TrialAction.Continue)
+                var action = reached[index].Count == Reports ? TrialAction.Stop : Decide(now, index);
+                if (action != TrialAction.Continue)
                 {
                     running.Remove(index);
-                    _ = fate == TrialAction.Pause && paused.Add(index);
+                    _ = action == TrialAction.Pause && paused.Add(index);
                 }
             }
         }
@@ -108,9 +108,9 @@ internal static class StoppingProblem
             winner == Enumerable.Range(0, Trials).MinBy(index => truths[index].Values[^1])
         );
 
-        TrialAction Judge(Curves now, int index)
+        TrialAction Decide(Curves now, int index)
         {
-            var verdict = rule.Judge(now, now.Trials[index]);
+            var verdict = rule.Decide(now, now.Trials[index]);
             rungs[index] = verdict.Rung ?? 0;
             return verdict.Action;
         }

@@ -12,7 +12,7 @@ public sealed class StoppingRuleTests
     {
         var runs = Enumerable
             .Range(0, 20)
-            .Select(seed => StoppingProblem.Run(StoppingRules.Of("asha"), curves, minSteps: 3, (ulong)seed))
+            .Select(seed => StoppingProblem.Run(StoppingRules.Get("asha"), curves, minSteps: 3, (ulong)seed))
             .ToList();
 
         // The simulated curves differ from those of the prototype, so the rule may need a few more reports than the prototype.
@@ -23,24 +23,24 @@ public sealed class StoppingRuleTests
     [Fact]
     public void The_best_share_goes_on_and_others_wait_until_they_are_in_it()
     {
-        var rule = StoppingRules.Of("asha");
+        var rule = StoppingRules.Get("asha");
         Curve[] trials = [.. Enumerable.Range(0, 5).Select(index => new Curve(index, 90, [(10, index)]))];
         Assert.Equal(
             [TrialAction.Continue, TrialAction.Pause, TrialAction.Pause, TrialAction.Pause, TrialAction.Pause],
-            trials.Select(trial => rule.Judge(new Curves(trials, 10, 3, 10), trial).Action)
+            trials.Select(trial => rule.Decide(new Curves(trials, 10, 3, 10), trial).Action)
         );
         trials = [.. trials, new Curve(5, 90, [(10, 9)])];
         Assert.Equal(
             new StoppingDecision(TrialAction.Continue, "rank 2 of 6 at step 10; only the best 2 continue"),
-            rule.Judge(new Curves(trials, 10, 3, 10), trials[1])
+            rule.Decide(new Curves(trials, 10, 3, 10), trials[1])
         );
-        Assert.Equal(TrialAction.Continue, rule.Judge(new Curves(trials, 20, 3, 10), trials[5]).Action);
+        Assert.Equal(TrialAction.Continue, rule.Decide(new Curves(trials, 20, 3, 10), trials[5]).Action);
     }
 
     [Fact]
     public void A_trial_that_passed_several_rungs_at_once_is_judged_at_each()
     {
-        var rule = StoppingRules.Of("asha");
+        var rule = StoppingRules.Get("asha");
 
         // Trial 3 is in the best third at step 10, but last at step 30. Trial 4 is last at step 10, but best at step 30.
         Curve[] trials =
@@ -55,16 +55,16 @@ public sealed class StoppingRuleTests
         var curves = new Curves(trials, 10, 3, 10);
         Assert.Equal(
             (TrialAction.Pause, 30),
-            (rule.Judge(curves, trials[3]).Action, rule.Judge(curves, trials[3]).Rung)
+            (rule.Decide(curves, trials[3]).Action, rule.Decide(curves, trials[3]).Rung)
         );
         Assert.Equal(
             (TrialAction.Pause, 10),
-            (rule.Judge(curves, trials[4]).Action, rule.Judge(curves, trials[4]).Rung)
+            (rule.Decide(curves, trials[4]).Action, rule.Decide(curves, trials[4]).Rung)
         );
-        Assert.Equal("rank 6 of 6 at step 10; only the best 2 continue", rule.Judge(curves, trials[4]).Reason);
+        Assert.Equal("rank 6 of 6 at step 10; only the best 2 continue", rule.Decide(curves, trials[4]).Reason);
 
         // Trial 5 was already compared at this rung and continues.
-        Assert.Equal(TrialAction.Continue, rule.Judge(curves, trials[5]).Action);
+        Assert.Equal(TrialAction.Continue, rule.Decide(curves, trials[5]).Action);
     }
 
     [Fact]
@@ -77,7 +77,7 @@ public sealed class StoppingRuleTests
         ];
         Assert.StartsWith(
             "rank 1 of 6 at step 30",
-            StoppingRules.Of("asha").Judge(new Curves(trials, 10, 3, 10), trials[1]).Reason,
+            StoppingRules.Get("asha").Decide(new Curves(trials, 10, 3, 10), trials[1]).Reason,
             StringComparison.Ordinal
         );
         Assert.Equal(double.PositiveInfinity, trials[0].ScoreAt(30));

@@ -179,7 +179,7 @@ public sealed class CheckpointFolderTests : IDisposable
             CheckpointFolder left = deletesFirst ? other : _checkpoints;
             Assert.True((deletesFirst ? _checkpoints : other).Delete(deletesFirst ? first.Name : second.Name));
             string hash = deletesFirst ? "longer" : Samples.TrialHash;
-            WrittenCheckpoint found = left.Find(left.Names().Single(), hash);
+            WrittenCheckpoint found = left.Find(left.ListNames().Single(), hash);
             left.Verify(found.Name, hash);
             Samples.AssertSame(Samples.Snapshot(200), left.Load(found.Name, hash));
             Assert.Equal((0.5, "test"), (found.Metrics["recall"], found.Evaluation!.TestSha256));
@@ -208,7 +208,7 @@ public sealed class CheckpointFolderTests : IDisposable
     [Fact]
     public void Names_are_in_order_of_steps_and_epochs_and_leave_out_the_rest()
     {
-        Assert.Empty(_checkpoints.Names());
+        Assert.Empty(_checkpoints.ListNames());
         foreach ((int step, uint epoch) in new[] { (1_000_000, 1u), (200, 10u), (200, 9u), (0, 1u) })
         {
             _checkpoints.Write(Samples.Snapshot(step), Samples.Facts(epoch));
@@ -216,7 +216,10 @@ public sealed class CheckpointFolderTests : IDisposable
 
         Directory.CreateDirectory(Path.Combine(_checkpoints.Root, "step-x"));
         Directory.CreateDirectory(Path.Combine(_checkpoints.Root, "step-0000200-e9"));
-        Assert.Equal(["step-000000-e1", "step-000200-e9", "step-000200-e10", "step-1000000-e1"], _checkpoints.Names());
+        Assert.Equal(
+            ["step-000000-e1", "step-000200-e9", "step-000200-e10", "step-1000000-e1"],
+            _checkpoints.ListNames()
+        );
     }
 
     [Fact]
@@ -252,7 +255,7 @@ public sealed class CheckpointFolderTests : IDisposable
         WrittenCheckpoint kept = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
         string torn = Made(".writing-step-000400-e8-a", "weights.safetensors", "manifest.json");
         string empty = Made(".writing-step-000400-e8-b");
-        string condemned = Made(".deleting-c", "manifest.json");
+        string deleting = Made(".deleting-c", "manifest.json");
         string foreign = Made("notes", "todo.txt");
         string alive = Made(".writing-step-000600-e9-d", "weights.safetensors");
         File.WriteAllText(torn + ".lock", "");
@@ -265,7 +268,7 @@ public sealed class CheckpointFolderTests : IDisposable
 
         Assert.Equal(
             [false, false, false, true, true, true],
-            new[] { torn, empty, condemned, foreign, alive, kept.Path }.Select(Directory.Exists)
+            new[] { torn, empty, deleting, foreign, alive, kept.Path }.Select(Directory.Exists)
         );
         _checkpoints.RemoveUnfinished();
         Assert.Equal(

@@ -4,7 +4,7 @@ namespace DivCo.Training.Tests.Checkpoints;
 
 public sealed class CheckpointWriterTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     private readonly TemporaryFolder _folder = new();
     private readonly CheckpointFolder _checkpoints;
@@ -20,15 +20,15 @@ public sealed class CheckpointWriterTests : IDisposable
         using var writer = new CheckpointWriter(_checkpoints, one => written.Add(one.Name));
         for (int step = 100; step <= 500; step += 100)
         {
-            writer.Enqueue(Samples.Snapshot(step), Samples.Facts(), Patience, Token);
+            writer.Enqueue(Samples.Snapshot(step), Samples.Facts(), Timeout, Token);
         }
 
-        writer.Flush(Patience, Token);
+        writer.Flush(Timeout, Token);
         Assert.Equal(
             ["step-000100-e8", "step-000200-e8", "step-000300-e8", "step-000400-e8", "step-000500-e8"],
             written
         );
-        Assert.Equal(written, _checkpoints.Names());
+        Assert.Equal(written, _checkpoints.ListNames());
         Assert.All(written, name => _checkpoints.Verify(name, Samples.TrialHash));
     }
 
@@ -37,17 +37,17 @@ public sealed class CheckpointWriterTests : IDisposable
     {
         File.WriteAllText(_checkpoints.Root, "in the way");
         using var writer = new CheckpointWriter(_checkpoints, _ => { });
-        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Patience, Token);
+        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Timeout, Token);
         Assert.Equal(
             CheckpointFault.Storage,
-            Assert.Throws<CheckpointException>(() => writer.Flush(Patience, Token)).Fault
+            Assert.Throws<CheckpointException>(() => writer.Flush(Timeout, Token)).Fault
         );
 
         File.Delete(_checkpoints.Root);
-        writer.Flush(Patience, Token);
-        writer.Enqueue(Samples.Snapshot(200), Samples.Facts(), Patience, Token);
-        writer.Flush(Patience, Token);
-        Assert.Equal(["step-000200-e8"], _checkpoints.Names());
+        writer.Flush(Timeout, Token);
+        writer.Enqueue(Samples.Snapshot(200), Samples.Facts(), Timeout, Token);
+        writer.Flush(Timeout, Token);
+        Assert.Equal(["step-000200-e8"], _checkpoints.ListNames());
     }
 
     [Fact]
@@ -59,15 +59,15 @@ public sealed class CheckpointWriterTests : IDisposable
             failed.Set();
             throw new InvalidOperationException("the listener is broken");
         });
-        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Patience, Token);
-        Assert.True(failed.Wait(Patience, Token));
+        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Timeout, Token);
+        Assert.True(failed.Wait(Timeout, Token));
         var surfaced = Assert.Throws<InvalidOperationException>(() =>
         {
             // The writer records the listener's exception a little later than the listener
             // throws it. So the first of these calls may come too early to throw it again.
             for (int step = 200; step <= 400; step += 100)
             {
-                writer.Enqueue(Samples.Snapshot(step), Samples.Facts(), Patience, Token);
+                writer.Enqueue(Samples.Snapshot(step), Samples.Facts(), Timeout, Token);
             }
         });
         Assert.Equal("the listener is broken", surfaced.Message);
@@ -81,10 +81,10 @@ public sealed class CheckpointWriterTests : IDisposable
         using var writer = new CheckpointWriter(_checkpoints, _ =>
         {
             entered.Set();
-            release.Wait(Patience);
+            release.Wait(Timeout);
         });
-        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Patience, Token);
-        Assert.True(entered.Wait(Patience, Token));
+        writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Timeout, Token);
+        Assert.True(entered.Wait(Timeout, Token));
         writer.Enqueue(Samples.Snapshot(200), Samples.Facts(), TimeSpan.Zero, Token);
 
         var full = Assert.Throws<TimeoutException>(() =>
@@ -98,14 +98,14 @@ public sealed class CheckpointWriterTests : IDisposable
         {
             abort.Cancel();
             Assert.ThrowsAny<OperationCanceledException>(() =>
-                writer.Enqueue(Samples.Snapshot(300), Samples.Facts(), Patience, abort.Token)
+                writer.Enqueue(Samples.Snapshot(300), Samples.Facts(), Timeout, abort.Token)
             );
-            Assert.ThrowsAny<OperationCanceledException>(() => writer.Flush(Patience, abort.Token));
+            Assert.ThrowsAny<OperationCanceledException>(() => writer.Flush(Timeout, abort.Token));
         }
 
         release.Set();
-        writer.Flush(Patience, Token);
-        Assert.Equal(["step-000100-e8", "step-000200-e8"], _checkpoints.Names());
+        writer.Flush(Timeout, Token);
+        Assert.Equal(["step-000100-e8", "step-000200-e8"], _checkpoints.ListNames());
     }
 
     [Fact]
@@ -114,11 +114,11 @@ public sealed class CheckpointWriterTests : IDisposable
         string left = Directory.CreateDirectory(Path.Combine(_checkpoints.Root, ".writing-step-000100-e8-x")).FullName;
         using (var writer = new CheckpointWriter(_checkpoints, _ => { }))
         {
-            writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Patience, Token);
-            writer.Enqueue(Samples.Snapshot(200), Samples.Facts(), Patience, Token);
+            writer.Enqueue(Samples.Snapshot(100), Samples.Facts(), Timeout, Token);
+            writer.Enqueue(Samples.Snapshot(200), Samples.Facts(), Timeout, Token);
         }
 
-        Assert.Equal(["step-000100-e8", "step-000200-e8"], _checkpoints.Names());
+        Assert.Equal(["step-000100-e8", "step-000200-e8"], _checkpoints.ListNames());
         Assert.False(Directory.Exists(left));
     }
 

@@ -11,7 +11,7 @@ namespace DivCo.Training.Tests.Checkpoints;
 public sealed class KilledWriterTests
 {
     private const string FolderVariable = "DIVCO_TEST_CHECKPOINTS";
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     [Fact]
     public async Task Checkpoints_of_a_killed_process_are_whole_or_absent()
@@ -28,7 +28,7 @@ public sealed class KilledWriterTests
                 spins: random.Next(2_000_000)
             );
             abandoned += Directory.GetDirectories(folder, ".writing-*").Length;
-            IReadOnlyList<string> names = checkpoints.Names();
+            IReadOnlyList<string> names = checkpoints.ListNames();
             Assert.All(reported, name => Assert.Contains(name, names));
             foreach (string name in names)
             {
@@ -49,7 +49,9 @@ public sealed class KilledWriterTests
     {
         var checkpoints = new CheckpointFolder(Environment.GetEnvironmentVariable(FolderVariable)!);
         int last =
-            checkpoints.Names() is [.., var name] && CheckpointName.TryParse(name, out int found, out _) ? found : 0;
+            checkpoints.ListNames() is [.., var name] && CheckpointName.TryParse(name, out int found, out _)
+                ? found
+                : 0;
         using Stream output = Console.OpenStandardOutput();
         for (int step = last + 1; ; step++)
         {
@@ -77,7 +79,7 @@ public sealed class KilledWriterTests
             }
         )!;
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        deadline.CancelAfter(Patience);
+        deadline.CancelAfter(Timeout);
         var reported = new List<string>();
         try
         {

@@ -16,7 +16,7 @@ public sealed class OutputGateTests
         Steps = 6,
         CheckpointEvery = 1,
     };
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
     private static CancellationToken Token => TestContext.Current.CancellationToken;
 
@@ -45,7 +45,7 @@ public sealed class OutputGateTests
 
         // With free space again, the training must write every picture and checkpoint completely.
         File.Delete(filler);
-        await training.WaitAsync(_patience, Token);
+        await training.WaitAsync(_timeout, Token);
         Assert.Equal([6, 6], steps);
         Assert.Null(output.Obstacle);
         Assert.Equal(undisturbed.StateHash, folder.StateHash);
@@ -54,7 +54,7 @@ public sealed class OutputGateTests
         Assert.All(folder.Written, written =>
             folder.Checkpoints.Verify(written.Path, TrainingFolder.TrialHash, written.ManifestSha256)
         );
-        Assert.Equal(folder.Written.Select(written => written.Name), folder.Checkpoints.Names());
+        Assert.Equal(folder.Written.Select(written => written.Name), folder.Checkpoints.ListNames());
     }
 
     [Fact]
@@ -72,7 +72,7 @@ public sealed class OutputGateTests
                     })), Token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         Assert.Contains("Read-only file system", await Obstacle(output));
         await abort.CancelAsync();
-        Assert.IsAssignableFrom<OperationCanceledException>(Assert.Single(await training.WaitAsync(_patience, Token)));
+        Assert.IsAssignableFrom<OperationCanceledException>(Assert.Single(await training.WaitAsync(_timeout, Token)));
         Assert.Null(output.Obstacle);
 
         // Another run can continue from this replica, as after any failure.
@@ -136,7 +136,7 @@ public sealed class OutputGateTests
     private static async Task<string> Obstacle(OutputGate output)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(Token);
-        deadline.CancelAfter(_patience);
+        deadline.CancelAfter(_timeout);
         while (true)
         {
             if (output.Obstacle is { } obstacle)

@@ -9,7 +9,7 @@ namespace DivCo.Training.Tests.Steps;
 public sealed class ActivationMemoryTests(ITestOutputHelper output)
 {
     private const string Variable = "DIVCO_TEST_ACTIVATION_MEMORY";
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(5);
 
     [Fact]
     [Trait("speed", "long")]
@@ -74,7 +74,7 @@ public sealed class ActivationMemoryTests(ITestOutputHelper output)
             }
         )!;
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        deadline.CancelAfter(_patience);
+        deadline.CancelAfter(_timeout);
         try
         {
             var lines = await process.StandardOutput.ReadToEndAsync(deadline.Token);

@@ -47,11 +47,11 @@ public sealed class AuditDrawTests
         var counts = new int[10];
         for (var update = 0; update < 10_000; update++)
         {
-            counts[draw.Element(update, 1000) / 100]++;
+            counts[draw.DrawElementIndex(update, 1000) / 100]++;
         }
 
         Assert.All(counts, count => Assert.InRange(count, 850, 1150));
-        Assert.All(Enumerable.Range(0, 100), update => Assert.Equal(0, draw.Element(update, 1)));
+        Assert.All(Enumerable.Range(0, 100), update => Assert.Equal(0, draw.DrawElementIndex(update, 1)));
     }
 
     /// <summary>
@@ -69,7 +69,7 @@ public sealed class AuditDrawTests
         Assert.Equal([(11, 0), (29, 0), (39, 3), (48, 1), (70, 2), (90, 2), (99, 0), (112, 2)], drawn);
         Assert.Equal(
             [19, 26, 39, 55, 76, 88, 97, 106],
-            Enumerable.Range(0, 120).Where(update => draw.Element(update, 1000) < 30)
+            Enumerable.Range(0, 120).Where(update => draw.DrawElementIndex(update, 1000) < 30)
         );
     }
 

@@ -176,7 +176,7 @@ public sealed class AuditTests
             var panel = AuditPanel.Create(
                 ShardRanges.OwnerOf(8, workers, shard),
                 workers,
-                new AuditSampler(config.Seed, 1).Turn(1, shard)
+                new AuditSampler(config.Seed, 1).DrawAuditorSeed(1, shard)
             );
             var auditor = $"test/cpu{panel.Auditor}";
             Assert.All(AuditedRank.Run(config, workers, rate: 1, $"device={auditor},update=1,shard={shard}"), rank =>
@@ -215,7 +215,7 @@ public sealed class AuditTests
         var config = Config(negatives, steps: 1);
         using var task = TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu);
         var length = new GradientLayout(task.Updates[1]).Length;
-        var element = new AuditSampler(config.Seed, 1).Element(1, length);
+        var element = new AuditSampler(config.Seed, 1).DrawElementIndex(1, length);
         var owner =
             $"test/cpu{Ranks.Run(workers, communicator => communicator.ChunkAt<float>(length, element).Owner)[0]}";
         var end = AuditedRank.Run(config, 1, 0, null)[0].After;

@@ -5,7 +5,7 @@ namespace DivCo.Training.Tests.Steps;
 
 public sealed class OverlapTests
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
     [Fact]
     public void Exchange_and_work_run_at_the_same_time_and_both_finish()
@@ -19,13 +19,13 @@ public sealed class OverlapTests
             {
                 there = Environment.CurrentManagedThreadId;
                 exchanging.Set();
-                Assert.True(computing.Wait(_patience, TestContext.Current.CancellationToken));
+                Assert.True(computing.Wait(_timeout, TestContext.Current.CancellationToken));
             },
             [
                 () =>
                 {
                     Assert.Equal(here, Environment.CurrentManagedThreadId);
-                    Assert.True(exchanging.Wait(_patience, TestContext.Current.CancellationToken));
+                    Assert.True(exchanging.Wait(_timeout, TestContext.Current.CancellationToken));
                     computing.Set();
                 },
             ]
@@ -56,7 +56,7 @@ public sealed class OverlapTests
                 overlap.Run(
                     () =>
                     {
-                        Assert.True(working.Wait(_patience, TestContext.Current.CancellationToken));
+                        Assert.True(working.Wait(_timeout, TestContext.Current.CancellationToken));
                         failing.Set();
                         throw lost;
                     },
@@ -64,7 +64,7 @@ public sealed class OverlapTests
                         () =>
                         {
                             working.Set();
-                            Assert.True(failing.Wait(_patience, TestContext.Current.CancellationToken));
+                            Assert.True(failing.Wait(_timeout, TestContext.Current.CancellationToken));
                             done = true;
                         },
                     ]
@@ -83,7 +83,7 @@ public sealed class OverlapTests
             new Overlap().Run(
                 () =>
                 {
-                    Assert.True(ending.Wait(_patience, TestContext.Current.CancellationToken));
+                    Assert.True(ending.Wait(_timeout, TestContext.Current.CancellationToken));
                     ended = true;
                 },
                 [

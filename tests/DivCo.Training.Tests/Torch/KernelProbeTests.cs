@@ -51,7 +51,7 @@ public sealed class KernelProbeTests
             [SumFrom(inputs.Next(1000), Interlocked.Increment(ref runs))]
         );
         var findings = KernelProbe.Compare(
-            [.. TrialKernels.Of(_shape), drifting],
+            [.. TrialKernels.Create(_shape), drifting],
             ComputeDevice.Cpu,
             devices: 2,
             repetitions: 3,

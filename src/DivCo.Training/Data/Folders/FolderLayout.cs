@@ -236,14 +236,14 @@ internal sealed class ClassLayout(FolderTree root, DatasetRequest request) : Lay
                     ?? training.Find(known => UnicodeNames.AreAlike(known.Name, part.Name))
             )
         );
-        var twins = matches
+        var duplicates = matches
             .Where(match => match.Class is not null)
             .GroupBy(match => match.Class!.Name)
             .FirstOrDefault(same => same.Count() > 1);
-        if (twins is not null)
+        if (duplicates is not null)
         {
             throw Refusal(
-                $"{testBase.Path} has several folders for the class {twins.Key}: {string.Join(", ", twins.Select(match => match.Part.Name))}; put their images into one folder."
+                $"{testBase.Path} has several folders for the class {duplicates.Key}: {string.Join(", ", duplicates.Select(match => match.Part.Name))}; put their images into one folder."
             );
         }
 

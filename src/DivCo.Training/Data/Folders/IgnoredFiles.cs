@@ -11,8 +11,8 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
 
     public override string ToString()
     {
-        var things = Count == 1 ? What : $"{What}s";
-        return $"{Count} {things} {Reason}: {string.Join(", ", Examples)}";
+        var noun = Count == 1 ? What : $"{What}s";
+        return $"{Count} {noun} {Reason}: {string.Join(", ", Examples)}";
     }
 
     /// <summary>Counts the files and subfolders of a data set's folder that neither training nor evaluation uses.</summary>

@@ -14,7 +14,7 @@ internal static class ImageDecoder
     public static Pixels Decode(byte[] file)
     {
         using var data = SKData.CreateCopy(file);
-        using var codec = SKCodec.Create(data) ?? throw new InvalidDataException(WhatElse(file));
+        using var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
         var channels = codec.EncodedFormat switch
         {
             SKEncodedImageFormat.Png => PngChannels(file),
@@ -55,12 +55,12 @@ internal static class ImageDecoder
     {
         using var codec = SKCodec.Create(path);
         return codec is null ? null
-            : IsOnItsSide(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
+            : IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
             : (codec.Info.Width, codec.Info.Height);
     }
 
     /// <summary>Describes a file that is named like an image but isn't one.</summary>
-    private static string WhatElse(byte[] file)
+    private static string DescribeUnsupported(byte[] file)
     {
         var start = Encoding.UTF8.GetString(file.AsSpan(0, Math.Min(file.Length, 200))).TrimStart();
         return start switch
@@ -93,7 +93,7 @@ internal static class ImageDecoder
     /// <summary>Returns the number of channels from the colour type in the PNG header, because the decoder returns grey images in colour too.</summary>
     private static int PngChannels(byte[] file) => file.Length > 25 && file[25] is 0 or 4 ? 1 : 3;
 
-    private static bool IsOnItsSide(SKEncodedOrigin origin) => origin >= SKEncodedOrigin.LeftTop;
+    private static bool IsRotated(SKEncodedOrigin origin) => origin >= SKEncodedOrigin.LeftTop;
 
     /// <summary>Converts RGBA pixels to one plane for each channel, and rotates or mirrors the image as its EXIF orientation says.</summary>
     private static Pixels Planes(
@@ -119,7 +119,7 @@ internal static class ImageDecoder
             SKEncodedOrigin.LeftBottom => (lastColumn, down, -right),
             _ => (0, right, down),
         };
-        (width, height) = IsOnItsSide(origin) ? (height, width) : (width, height);
+        (width, height) = IsRotated(origin) ? (height, width) : (width, height);
         var onWhite = false;
         for (var channel = 0; channel < channels; channel++)
         {

@@ -69,7 +69,7 @@ internal static class ImageScan
     {
         if (!HasContent(path))
         {
-            throw new InvalidDataException(WhyEmpty(path));
+            throw new InvalidDataException(ExplainEmpty(path));
         }
 
         using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.Read);
@@ -83,7 +83,7 @@ internal static class ImageScan
         return bytes;
     }
 
-    private static string WhyEmpty(string path)
+    private static string ExplainEmpty(string path)
     {
         if (path.Contains('\uFFFD'))
         {

@@ -27,7 +27,7 @@ internal static class ImportedWeights
 
     /// <param name="net">Name of the network, for messages.</param>
     /// <param name="layout">Expected names and shapes.</param>
-    /// <param name="needless">Returns true for tensors that the file may contain although they aren't used.</param>
+    /// <param name="isUnused">Returns true for tensors that the file may contain although they aren't used.</param>
     /// <returns>The weights, which the caller must dispose, and the first 12 digits of the file's SHA-256.</returns>
     /// <exception cref="EvaluationException">
     /// The file can't be read, or tensors are missing, unexpected or of the wrong shape. The message names these tensors.
@@ -36,7 +36,7 @@ internal static class ImportedWeights
         string path,
         string net,
         TensorLayout layout,
-        Func<string, bool> needless,
+        Func<string, bool> isUnused,
         ComputeDevice device
     )
     {
@@ -54,7 +54,7 @@ internal static class ImportedWeights
             throw new EvaluationException($"the weights of {net} cannot be read: {e.Message}", e);
         }
 
-        Check(path, net, needed, found, needless);
+        Check(path, net, needed, found, isUnused);
         var weights = new FlatTensors(layout, device);
         for (var i = 0; i < layout.Tensors.Count; i++)
         {
@@ -69,12 +69,12 @@ internal static class ImportedWeights
         string net,
         Dictionary<string, TensorSpec> needed,
         IReadOnlyDictionary<string, TensorRecord> found,
-        Func<string, bool> needless
+        Func<string, bool> isUnused
     )
     {
         var missing = needed.Keys.Where(name => !found.ContainsKey(name));
-        var unexpected = found.Keys.Where(name => !needed.ContainsKey(name) && !needless(name));
-        var misshapen = needed
+        var unexpected = found.Keys.Where(name => !needed.ContainsKey(name) && !isUnused(name));
+        var wrongShapes = needed
             .Values.Where(tensor =>
                 found.TryGetValue(tensor.Name, out var record) && !record.Shape.SequenceEqual(tensor.Shape)
             )
@@ -82,18 +82,18 @@ internal static class ImportedWeights
                 $"{tensor.Name} is [{string.Join(", ", found[tensor.Name].Shape)}] instead of [{string.Join(", ", tensor.Shape)}]"
             );
         var faults = ((string What, IEnumerable<string> Names)[])
-            [("missing", missing), ("unexpected", unexpected), ("with a wrong shape", misshapen)];
-        var told = faults
+            [("missing", missing), ("unexpected", unexpected), ("with a wrong shape", wrongShapes)];
+        var problems = faults
             .Select(fault => (fault.What, Names: fault.Names.Order(StringComparer.Ordinal).ToArray()))
             .Where(fault => fault.Names.Length > 0)
             .Select(fault =>
                 $"{fault.Names.Length} {fault.What}: {string.Join(", ", fault.Names.Take(NamedAtMost))}{(fault.Names.Length > NamedAtMost ? ", ..." : "")}"
             )
             .ToArray();
-        if (told.Length > 0)
+        if (problems.Length > 0)
         {
             throw new EvaluationException(
-                $"{path} does not hold the weights of {net}. Tensors: {string.Join("; ", told)}"
+                $"{path} does not hold the weights of {net}. Tensors: {string.Join("; ", problems)}"
             );
         }
     }

@@ -21,7 +21,7 @@ internal sealed class InceptionV3 : IFeatureNet
     /// <exception cref="EvaluationException">The file can't be read, or has the weights of another network.</exception>
     public InceptionV3(string path, ComputeDevice device, int side = Side)
     {
-        (_weights, var sha256) = ImportedWeights.Load(path, "InceptionV3", Layout, IsNeedless, device);
+        (_weights, var sha256) = ImportedWeights.Load(path, "InceptionV3", Layout, IsUnused, device);
         (Name, _side) = ($"InceptionV3 (file {sha256})", side);
     }
 
@@ -130,7 +130,7 @@ internal sealed class InceptionV3 : IFeatureNet
     }
 
     /// <summary>Returns true for tensors that aren't used: the classification layers after the features, and the counters of batch norm.</summary>
-    private static bool IsNeedless(string name) =>
+    private static bool IsUnused(string name) =>
         name is "fc.weight" or "fc.bias"
         || name.StartsWith("AuxLogits.", StringComparison.Ordinal)
         || name.EndsWith(".num_batches_tracked", StringComparison.Ordinal);

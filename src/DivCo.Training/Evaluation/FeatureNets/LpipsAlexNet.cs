@@ -39,7 +39,7 @@ internal sealed class LpipsAlexNet : IPerceptualNet
     /// <exception cref="EvaluationException">The file can't be read, or has the weights of another network.</exception>
     public LpipsAlexNet(string path, ComputeDevice device)
     {
-        (_weights, var sha256) = ImportedWeights.Load(path, "LPIPS with AlexNet", Layout, IsNeedless, device);
+        (_weights, var sha256) = ImportedWeights.Load(path, "LPIPS with AlexNet", Layout, IsUnused, device);
         Name = $"LPIPS 0.1 with AlexNet (file {sha256})";
         _shiftPlanes = device.From<float>(_shift, 1, 3, 1, 1).DetachFromDisposeScope();
         _scalePlanes = device.From<float>(_scale, 1, 3, 1, 1).DetachFromDisposeScope();
@@ -106,7 +106,7 @@ internal sealed class LpipsAlexNet : IPerceptualNet
 
     private static string Linear(int layer) => $"lin{layer}.model.1.weight";
 
-    private static bool IsNeedless(string name) =>
+    private static bool IsUnused(string name) =>
         name.StartsWith("lins.", StringComparison.Ordinal)
         || name.StartsWith("scaling_layer.", StringComparison.Ordinal);
 }

@@ -43,7 +43,7 @@ internal interface IDiscriminator
     /// <summary>Runs the discriminator on a batch of images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
     /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
-    DiscriminatorOutput Judge(
+    DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor images,

@@ -69,7 +69,7 @@ internal sealed class ClassConditionalTask : GanTask
 
     public override void Begin(int step)
     {
-        ForgetShards();
+        ReleaseShards();
         Inputs.Begin(step);
         _step = step;
     }
@@ -110,7 +110,7 @@ internal sealed class ClassConditionalTask : GanTask
 
     public override void Dispose()
     {
-        ForgetShards();
+        ReleaseShards();
         Inputs.Dispose();
         _terms.Dispose();
         _networks.Dispose();
@@ -210,7 +210,7 @@ internal sealed class ClassConditionalTask : GanTask
         return [latents.Tensor, conditions.Tensor, images.Tensor];
     }
 
-    private void ForgetShards()
+    private void ReleaseShards()
     {
         foreach (var tensors in _shards.Values)
         {

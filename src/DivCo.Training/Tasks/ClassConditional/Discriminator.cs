@@ -63,7 +63,7 @@ internal sealed class Discriminator : IDiscriminator
 
     private IEnumerable<int> Layers => Enumerable.Range(1, _channels.Length - 1);
 
-    public DiscriminatorOutput Judge(
+    public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor images,

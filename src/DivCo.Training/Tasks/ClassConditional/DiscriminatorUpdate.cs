@@ -34,14 +34,14 @@ internal sealed class DiscriminatorUpdate(
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var fakes = tensors.Augment(tensors.Rows.Judged(tensors.Images.detach()), Judged);
+        var fakes = tensors.Augment(tensors.Rows.DiscriminatorRows(tensors.Images.detach()), Judged);
         var reals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
-        var (realLogits, realStatistics) = Judge(
+        var (realLogits, realStatistics) = Discriminate(
             tensors.NewCall(StreamPurpose.RealDropout),
             tensors.Augment(reals, rows => rows, real: true),
             tensors.Conditions
         );
-        var (fakeLogits, fakeStatistics) = Judge(
+        var (fakeLogits, fakeStatistics) = Discriminate(
             tensors.NewCall(StreamPurpose.FakeDropout),
             fakes,
             Judged(tensors.Conditions)
@@ -73,9 +73,9 @@ internal sealed class DiscriminatorUpdate(
             : [loss];
     }
 
-    private (Tensor Logits, FlatTensors? Statistics) Judge(CallBuffers call, Tensor images, Tensor conditions)
+    private (Tensor Logits, FlatTensors? Statistics) Discriminate(CallBuffers call, Tensor images, Tensor conditions)
     {
-        var judgement = networks.Discriminator.Judge(networks.DiscriminatorParameters.Leaves, call, images, conditions);
-        return (judgement.ForRows(rows => rows).Logits, call.Result);
+        var output = networks.Discriminator.Forward(networks.DiscriminatorParameters.Leaves, call, images, conditions);
+        return (output.ForRows(rows => rows).Logits, call.Result);
     }
 }

@@ -80,7 +80,7 @@ internal sealed class ExportedDiscriminator(string file, ModelConfig model, long
     /// <summary>Layer and source line of a sigmoid that produces the logits. Null if the network doesn't end in a sigmoid.</summary>
     public string? LastSigmoid => _network.LastSigmoid;
 
-    public DiscriminatorOutput Judge(
+    public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor images,

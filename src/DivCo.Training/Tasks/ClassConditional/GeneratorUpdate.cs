@@ -49,18 +49,18 @@ internal sealed class GeneratorUpdate(
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var judgement =
+        var output =
             networks.Encoder is not null && !tensors.Rows.HoldsQueries
                 ? null
-                : networks.Discriminator.Judge(
+                : networks.Discriminator.Forward(
                     networks.DiscriminatorParameters.Constants,
                     tensors.NewCall(StreamPurpose.JudgementDropout),
                     tensors.Augment(tensors.Images, tensors.Rows.Expand),
                     tensors.Rows.Expand(tensors.Conditions)
                 );
         return new ShardOutput(
-            tensors.Rows.HoldsQueries ? Statistics(tensors, judgement!) : null,
-            tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(Compared(tensors, judgement))) : null,
+            tensors.Rows.HoldsQueries ? Statistics(tensors, output!) : null,
+            tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(Compared(tensors, output))) : null,
             [.. new[] { tensors.GeneratorStatistics }.OfType<FlatTensors>()]
         );
     }
@@ -87,20 +87,20 @@ internal sealed class GeneratorUpdate(
         return terms.Contrast?.CreateTerm(rows, queries: statistics[Judged].div(blocks));
     }
 
-    private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput judgement)
+    private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
-        var (logits, judged) = judgement.ForRows(rows.Judged);
+        var (logits, judged) = output.ForRows(rows.DiscriminatorRows);
         var adversarialSum = stack([
             MultiScaleLoss.Sum(logits, adversarial.Generator),
             Layers.Number(logits, logits.shape[0]),
         ]);
-        var codes = rows.Judged(tensors.Latents);
+        var codes = rows.DiscriminatorRows(tensors.Latents);
         Tensor? images = null;
         var sums = terms.Sums(
             new ShardSamples(
                 codes,
-                code => (Half(images ??= rows.Judged(tensors.Images), code), Half(codes, code)),
+                code => (Half(images ??= rows.DiscriminatorRows(tensors.Images), code), Half(codes, code)),
                 () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged), codes)
             )
         );
@@ -116,8 +116,8 @@ internal sealed class GeneratorUpdate(
     }
 
     /// <summary>Returns the features that the contrastive term compares, [rows, C, H, W].</summary>
-    private Tensor Compared(ShardTensors tensors, DiscriminatorOutput? judgement) =>
-        networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? judgement!.Trunk;
+    private Tensor Compared(ShardTensors tensors, DiscriminatorOutput? output) =>
+        networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? output!.Trunk;
 
     private Tensor Features(Tensor trunk)
     {

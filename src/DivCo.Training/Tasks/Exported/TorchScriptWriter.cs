@@ -398,7 +398,7 @@ internal sealed partial class TorchScriptWriter
             { AsFloat: { } number } => FloatText(number),
             { AsFloats: { } numbers } => List(numbers, FloatText),
             { AsBool: { } truth } => BooleanText(truth),
-            { AsBools: { } truths } => List(truths, BooleanText),
+            { AsBools: { } booleans } => List(booleans, BooleanText),
             { AsString: { } text } when Plain().IsMatch(text) => $"\"{text}\"",
             { AsScalarType: { } type and > 0 } => IntegerText(type - 1),
             { AsMemoryFormat: { } format and > 0 and <= LargestMemoryFormat } => IntegerText(_memoryFormats[format]),

@@ -19,7 +19,7 @@ internal sealed class PairedUpdate(
 ) : GanUpdate
 {
     private const string DiscriminatorLoss = "loss_d";
-    private readonly AdversarialTerms _judgement = new(networks, new AdversarialLoss(config.Adversarial));
+    private readonly AdversarialTerms _adversarialTerms = new(networks, new AdversarialLoss(config.Adversarial));
 
     public override string LossName => "loss_g";
 
@@ -105,7 +105,7 @@ internal sealed class PairedUpdate(
 
     private void AddPerSample(int shard, ShardImages images, ShardSums sums)
     {
-        var judged = images.Rows.Judged(images.Random);
+        var discriminatorInput = images.Rows.DiscriminatorRows(images.Random);
         sums.Add(
             Quantity.TargetDistance,
             Distance.Sum(images.Encoded ?? images.Rows.Queries(images.Random), images.Targets),
@@ -113,11 +113,11 @@ internal sealed class PairedUpdate(
         );
         if (images.Encoded is null)
         {
-            _judgement.AddPix2Pix(images, judged, sums);
+            _adversarialTerms.AddPix2Pix(images, discriminatorInput, sums);
         }
         else
         {
-            _judgement.AddBicycleGan(images, judged, batch.OtherTargets(shard), sums);
+            _adversarialTerms.AddBicycleGan(images, discriminatorInput, batch.OtherTargets(shard), sums);
         }
     }
 

@@ -55,36 +55,38 @@ internal sealed class ImageDiscriminatorUpdate(
     UnpairedNetworks networks,
     StepInputs inputs,
     AdversarialLoss adversarial,
-    IReadOnlyList<DiscriminatorLoss> judgements
+    IReadOnlyList<DiscriminatorLoss> discriminatorLosses
 ) : GanUpdate
 {
     public override string LossName => "loss_d";
 
     public override IReadOnlyList<FlatTensors> Trained { get; } = [networks.DiscriminatorParameters];
 
-    public override int StatisticsLength => judgements.Count + 1;
+    public override int StatisticsLength => discriminatorLosses.Count + 1;
 
     public override ShardOutput Forward(int shard)
     {
-        Tensor[] costs = [.. judgements.Select(judgement => Costs(judgement, shard))];
+        Tensor[] costs = [.. discriminatorLosses.Select(loss => SumLosses(loss, shard))];
         return new ShardOutput(stack([.. costs, Layers.Number(costs[0], inputs.Samples)]), Rows: null, []);
     }
 
     public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
     {
-        var means = Layers.Mean(statistics.narrow(0, 0, judgements.Count), statistics[judgements.Count]).unbind();
-        return [.. judgements.Zip(means, (judgement, mean) => new LossTerm(judgement.Name, 1, mean))];
+        var means = Layers
+            .Mean(statistics.narrow(0, 0, discriminatorLosses.Count), statistics[discriminatorLosses.Count])
+            .unbind();
+        return [.. discriminatorLosses.Zip(means, (loss, mean) => new LossTerm(loss.Name, 1, mean))];
     }
 
     /// <summary>
     /// Returns the sum of the losses on real images and on generated images. If a sample has several generated images, their losses are averaged.
     /// </summary>
-    private Tensor Costs(DiscriminatorLoss judgement, int shard)
+    private Tensor SumLosses(DiscriminatorLoss loss, int shard)
     {
-        var (reals, fakes) = judgement.Images(shard);
+        var (reals, fakes) = loss.Images(shard);
         using var latents = (fakes.shape[0] / reals.shape[0]).ToScalar();
         var (real, fake) = DiscriminatorLosses.Sum(
-            images => judgement.Maps(networks.DiscriminatorParameters.Leaves, images),
+            images => loss.Maps(networks.DiscriminatorParameters.Leaves, images),
             reals,
             fakes,
             adversarial

@@ -79,7 +79,7 @@ internal sealed class DiversityUpdate(
     {
         var back =
             config.Unpaired!.Reconstruction == Reconstruction.Cycle
-                ? Back(reals, images, slice)
+                ? TranslateBack(reals, images, slice)
                 : Layers.Number(latents, 0);
         return _sums.Compute(images, latents, order, back);
     }
@@ -99,7 +99,7 @@ internal sealed class DiversityUpdate(
     /// Translates the images of the queries back to their original domain, with latent 0. Returns the sum of the absolute differences between the
     /// results and the original images of both domains.
     /// </summary>
-    private Tensor Back(Tensor[] reals, Tensor[] images, int slice) =>
+    private Tensor TranslateBack(Tensor[] reals, Tensor[] images, int slice) =>
         _both
             .Select(domain =>
             {
@@ -164,7 +164,10 @@ internal sealed class DiversitySums(
     /// <param name="back">The sum of the absolute differences between images and their cycle reconstructions.</param>
     public Tensor Compute(Tensor[] images, Tensor latents, LatentRows order, Tensor back)
     {
-        var adversarialSum = Layers.Add(Judge(Domain.A, images[0], order), Judge(Domain.B, images[1], order));
+        var adversarialSum = Layers.Add(
+            AdversarialLossSum(Domain.A, images[0], order),
+            AdversarialLossSum(Domain.B, images[1], order)
+        );
         var sums = stack([Layers.Number(latents, inputs.Samples), adversarialSum, back]);
         return terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
 
@@ -173,7 +176,7 @@ internal sealed class DiversitySums(
                 new ShardSamples(
                     latents,
                     code => (Code(images[(int)domain], code), Code(latents, code)),
-                    () => (Found(domain, order.Queries(images[(int)domain])), order.Queries(latents))
+                    () => (EstimateLatents(domain, order.Queries(images[(int)domain])), order.Queries(latents))
                 )
             )!;
 
@@ -212,17 +215,17 @@ internal sealed class DiversitySums(
     /// Returns the sum of the generator's adversarial losses on two images of each sample: the image of the query and the one selected by
     /// <see cref="Others"/>.
     /// </summary>
-    private Tensor Judge(Domain domain, Tensor images, LatentRows order)
+    private Tensor AdversarialLossSum(Domain domain, Tensor images, LatentRows order)
     {
         var rows = cat([order.Queries(images), Others(images, order)]);
         return MultiScaleLoss.Sum(
-            networks.Discriminators.JudgeRandom(domain, networks.DiscriminatorParameters.Constants, rows),
+            networks.Discriminators.ForwardRandom(domain, networks.DiscriminatorParameters.Constants, rows),
             adversarial.Generator
         );
     }
 
     /// <summary>Estimates the latents of the images that were generated with the queries.</summary>
-    private Tensor Found(Domain domain, Tensor queries) =>
+    private Tensor EstimateLatents(Domain domain, Tensor queries) =>
         AttributeEncoder.Forward(networks.AttributeEncoderParameters!.Constants, domain, queries).Mean;
 
     /// <summary>

@@ -101,7 +101,7 @@ internal sealed class DomainDiscriminators
 
     /// <summary>Computes the logits of images that were generated with the encoded attributes of other images.</summary>
     /// <returns>Logits of each scale, [rows, 1, h, w].</returns>
-    public IReadOnlyList<Tensor> JudgeEncoded(
+    public IReadOnlyList<Tensor> ForwardEncoded(
         Domain domain,
         IReadOnlyDictionary<string, Tensor> parameters,
         Tensor images
@@ -109,7 +109,7 @@ internal sealed class DomainDiscriminators
 
     /// <summary>Computes the logits of images that were generated with random latents.</summary>
     /// <returns>Logits of each scale, [rows, 1, h, w].</returns>
-    public IReadOnlyList<Tensor> JudgeRandom(
+    public IReadOnlyList<Tensor> ForwardRandom(
         Domain domain,
         IReadOnlyDictionary<string, Tensor> parameters,
         Tensor images

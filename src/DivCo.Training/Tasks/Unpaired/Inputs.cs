@@ -160,7 +160,7 @@ internal sealed class StepInputs(
         Noise(_attributeNoise, domain, call, slice, config.Model.LatentDim);
 
     /// <summary>Frees the noise that was drawn on the device in this step.</summary>
-    public void ForgetNoise()
+    public void ReleaseNoise()
     {
         foreach (var noise in _noiseOnDevice.Values)
         {

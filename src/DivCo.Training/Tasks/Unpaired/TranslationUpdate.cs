@@ -61,7 +61,7 @@ internal sealed class TranslationUpdate(
     /// </summary>
     private Tensor OfDomain(Domain domain, DomainImages pass)
     {
-        var maps = networks.Discriminators.JudgeEncoded(
+        var maps = networks.Discriminators.ForwardEncoded(
             domain,
             networks.DiscriminatorParameters.Constants,
             pass.Translated

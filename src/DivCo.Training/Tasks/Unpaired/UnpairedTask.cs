@@ -102,8 +102,8 @@ internal sealed class UnpairedTask : GanTask
 
     public override void Begin(int step)
     {
-        ForgetPasses();
-        _inputs.ForgetNoise();
+        ReleasePasses();
+        _inputs.ReleaseNoise();
         Inputs.Begin(step);
     }
 
@@ -144,8 +144,8 @@ internal sealed class UnpairedTask : GanTask
 
     public override void Dispose()
     {
-        ForgetPasses();
-        _inputs.ForgetNoise();
+        ReleasePasses();
+        _inputs.ReleaseNoise();
         Inputs.Dispose();
         _terms.Dispose();
         _networks.Dispose();
@@ -154,14 +154,14 @@ internal sealed class UnpairedTask : GanTask
     private DiscriminatorLoss EncodedLoss(Domain domain, string loss) =>
         new(
             loss,
-            (parameters, images) => _networks.Discriminators.JudgeEncoded(domain, parameters, images),
+            (parameters, images) => _networks.Discriminators.ForwardEncoded(domain, parameters, images),
             shard => (PassOf(shard)[domain].Reals, PassOf(shard)[domain].Translated)
         );
 
     private DiscriminatorLoss RandomLoss(Domain domain, string loss) =>
         new(
             loss,
-            (parameters, images) => _networks.Discriminators.JudgeRandom(domain, parameters, images),
+            (parameters, images) => _networks.Discriminators.ForwardRandom(domain, parameters, images),
             shard => (_inputs.OtherImages(domain, _inputs.SliceOf(shard)), Random(domain, shard))
         );
 
@@ -215,7 +215,7 @@ internal sealed class UnpairedTask : GanTask
         }
     }
 
-    private void ForgetPasses()
+    private void ReleasePasses()
     {
         foreach (var pass in _passes.Values)
         {

@@ -15,17 +15,17 @@ internal static class FairRun
     {
         state = state.Copy();
         (state.Crashes, state.Failures, state.Drains, state.Disputes, state.ActivationFaults) = (0, 0, 0, 0, 1);
-        state.Leased = ((1 << state.Workers.Length) - 1) & ~state.Convicted;
+        state.Leased = ((1 << state.Workers.Length) - 1) & ~state.EverOutvoted;
         state.Activations = [null, null];
         state.Activations[0] = TrialMoves.Read(state);
         for (var round = 0; round < Rounds; round++)
         {
-            state = Threads(model, state);
-            state = Look(model, state);
-            state = state.Record.Verdict is null ? state : model.Apply(state, new Move(Happening.Quarantine))!;
+            state = RunThreads(model, state);
+            state = Poll(model, state);
+            state = state.Record.Verdict is null ? state : model.Apply(state, new Move(MoveKind.Quarantine))!;
             for (var message = 0; message < state.Messages.Length; message++)
             {
-                state = model.Apply(state, new Move(Happening.Deliver, message))!;
+                state = model.Apply(state, new Move(MoveKind.Deliver, message))!;
             }
 
             if (state.Violation is not null)
@@ -56,18 +56,18 @@ internal static class FairRun
     /// <summary>
     /// Makes an activation poll all workers and decide what to do next. If nothing changes, lets all deadlines pass and tries again.
     /// </summary>
-    private static ModelState Look(QuorumModel model, ModelState state)
+    private static ModelState Poll(QuorumModel model, ModelState state)
     {
-        var soon = model.Apply(state, new Move(Happening.Look), bounded: false)!;
+        var soon = model.Apply(state, new Move(MoveKind.Look), bounded: false)!;
         return
             soon.Version == state.Version
             && soon.Messages.Length == state.Messages.Length
-            && ModelHash.Of(soon) == ModelHash.Of(state)
-            ? model.Apply(state, new Move(Happening.LookLate), bounded: false)!
+            && ModelHash.Compute(soon) == ModelHash.Compute(state)
+            ? model.Apply(state, new Move(MoveKind.LookLate), bounded: false)!
             : soon;
     }
 
-    private static ModelState Threads(QuorumModel model, ModelState state)
+    private static ModelState RunThreads(QuorumModel model, ModelState state)
     {
         for (var worker = 0; worker < state.Workers.Length; worker++)
         {
@@ -90,38 +90,38 @@ internal static class FairRun
 
         if (thread.Cancelled)
         {
-            return new Move(Happening.Leave, index);
+            return new Move(MoveKind.Leave, index);
         }
 
         if (!thread.Trains)
         {
-            return worker.Participant.Assignment!.Source.Member is not { } device ? new Move(Happening.Load, index)
+            return worker.Participant.Assignment!.Source.Member is not { } device ? new Move(MoveKind.Load, index)
                 : WorkerMoves.Source(state, worker, options) is not null
-                    ? new Move(thread.FirstHalf is null ? Happening.ReceiveHalf : Happening.ReceiveRest, index)
-                : IsGone(state, ModelWorker.IndexOf(device), thread.Epoch) ? new Move(Happening.LoseTheSource, index)
+                    ? new Move(thread.FirstHalf is null ? MoveKind.ReceiveHalf : MoveKind.ReceiveRest, index)
+                : IsGone(state, ModelWorker.IndexOf(device), thread.Epoch) ? new Move(MoveKind.LoseTheSource, index)
                 : null;
         }
 
         if (WorkerMoves.Disputed(state, thread, options) is { } outvoted)
         {
-            return new Move(Happening.Dispute, index, outvoted);
+            return new Move(MoveKind.Dispute, index, outvoted);
         }
 
         if (WorkerMoves.CanCommit(state, thread, options))
         {
-            return new Move(Happening.Commit, index);
+            return new Move(MoveKind.Commit, index);
         }
 
         if (thread.Updates == options.Updates)
         {
-            return new Move(Happening.Complete, index);
+            return new Move(MoveKind.Complete, index);
         }
 
         for (var peer = 0; peer < state.Workers.Length; peer++)
         {
             if (peer != index && (thread.Members & (1 << peer)) != 0 && IsGone(state, peer, thread.Epoch))
             {
-                return new Move(Happening.LoseAPeer, index, peer);
+                return new Move(MoveKind.LoseAPeer, index, peer);
             }
         }
 

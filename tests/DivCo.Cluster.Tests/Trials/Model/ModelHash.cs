@@ -13,7 +13,7 @@ internal struct ModelHash
     private ulong _high;
     private ulong _low;
 
-    public static UInt128 Of(ModelState state)
+    public static UInt128 Compute(ModelState state)
     {
         var hash = new ModelHash { _high = 0x9E3779B97F4A7C15, _low = 0xC2B2AE3D27D4EB4F };
         hash.Add(state.Record);
@@ -59,7 +59,7 @@ internal struct ModelHash
             hash.Add(count);
         }
 
-        hash.Add((ulong)state.Disputes, (ulong)state.Convicted);
+        hash.Add((ulong)state.Disputes, (ulong)state.EverOutvoted);
         foreach (var verdict in state.Verdicts)
         {
             hash.Add(verdict is { } found ? (((ulong)(uint)found.Update + 1) << 8) | (uint)found.Outvoted : 0);
@@ -112,7 +112,7 @@ internal struct ModelHash
         Add(third);
     }
 
-    private static ulong Of(QuorumVerdict? verdict) =>
+    private static ulong Compute(QuorumVerdict? verdict) =>
         verdict is null ? 0 : ((ulong)verdict.Epoch << 16) | ((ulong)verdict.Update << 8) | verdict.Outvoted![0];
 
     private void Add(Device? device) => Add(device is null ? 0UL : ((ulong)device.Id[0] << 8) | device.Incarnation[0]);
@@ -154,7 +154,7 @@ internal struct ModelHash
     private void Add(QuorumState state)
     {
         Add(state.Epoch, (ulong)state.Phase, (ulong)(uint)state.Failures | ((ulong)(state.LeftOut?[0] ?? '-') << 8));
-        Add(state.Judged, Of(state.Verdict));
+        Add(state.Judged, Compute(state.Verdict));
         Add(state.Candidates);
         Add(state.Members);
         Add(state.Source);
@@ -170,7 +170,7 @@ internal struct ModelHash
                 ((ulong)(report.LostPeer?[0] ?? '-') << 1) | (report.Leaving ? 1UL : 0)
             );
             Add(report.Commit);
-            Add(Of(report.Verdict));
+            Add(Compute(report.Verdict));
         }
     }
 

@@ -50,7 +50,7 @@ internal sealed class ModelState
     public (int Update, int Outvoted)?[] Verdicts { get; set; } = [];
 
     /// <summary>Bit mask of all devices that an audit has outvoted, according to any earlier or current version of the trial's record.</summary>
-    public int Convicted { get; set; }
+    public int EverOutvoted { get; set; }
 
     /// <summary>Description of the invariant that this state violates. Null if it violates none.</summary>
     public string? Violation { get; set; }
@@ -65,7 +65,7 @@ internal sealed class ModelState
 
     public (int Update, int Outvoted)? VerdictOf(uint epoch) => epoch < Verdicts.Length ? Verdicts[epoch] : null;
 
-    public void Judge(uint epoch, int update, int outvoted)
+    public void RecordVerdict(uint epoch, int update, int outvoted)
     {
         var next = new (int, int)?[Math.Max(Verdicts.Length, (int)epoch + 1)];
         Verdicts.CopyTo(next, 0);

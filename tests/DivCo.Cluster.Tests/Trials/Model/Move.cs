@@ -3,9 +3,9 @@ namespace DivCo.Cluster.Tests.Trials.Model;
 /// <summary>One atomic event of the model.</summary>
 /// <param name="Actor">Index of the worker, message or activation to which the event happens.</param>
 /// <param name="Other">Index of a second worker in the event, such as the one whose answer is lost.</param>
-internal readonly record struct Move(Happening Happening, int Actor = 0, int Other = 0);
+internal readonly record struct Move(MoveKind Kind, int Actor = 0, int Other = 0);
 
-internal enum Happening
+internal enum MoveKind
 {
     /// <summary>An activation polls all workers, then decides what the trial does next.</summary>
     Look,

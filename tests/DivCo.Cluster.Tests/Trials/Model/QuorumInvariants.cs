@@ -22,7 +22,7 @@ internal static class QuorumInvariants
         // 0. An epoch has no member that an earlier audit outvoted, as far as the trial's record or any member knows.
         var outvoted = state
             .Workers.Where(member => (members & (1 << member.Index)) != 0)
-            .Aggregate(state.Convicted, (all, member) => all | member.Heard);
+            .Aggregate(state.EverOutvoted, (all, member) => all | member.Heard);
         if ((members & outvoted) != 0)
         {
             state.Violation ??= $"{who} on {members:b}, of which {members & outvoted:b} were outvoted";

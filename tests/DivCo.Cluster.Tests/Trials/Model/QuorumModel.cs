@@ -59,15 +59,15 @@ internal sealed class QuorumModel(ModelOptions options)
         var moves = new List<Move>();
         for (var worker = 0; worker < options.Workers; worker++)
         {
-            WorkerMoves.Enabled(state, worker, options, moves);
+            WorkerMoves.AddEnabled(state, worker, options, moves);
         }
 
         for (var message = 0; message < state.Messages.Length; message++)
         {
-            moves.Add(new Move(Happening.Deliver, message));
+            moves.Add(new Move(MoveKind.Deliver, message));
         }
 
-        TrialMoves.Enabled(state, moves);
+        TrialMoves.AddEnabled(state, moves);
         return moves;
     }
 
@@ -75,12 +75,12 @@ internal sealed class QuorumModel(ModelOptions options)
     public ModelState? Apply(ModelState state, Move move, bool bounded = true)
     {
         var next = state.Copy();
-        if (move.Happening <= Happening.ActivationDies || move.Happening is Happening.WriteCheckpoint)
+        if (move.Kind <= MoveKind.ActivationDies || move.Kind is MoveKind.WriteCheckpoint)
         {
             return new TrialMoves(next, options).Make(move, bounded) ? next : null;
         }
 
-        if (move.Happening == Happening.Deliver)
+        if (move.Kind == MoveKind.Deliver)
         {
             new WorkerMoves(next, options).Deliver(next.Messages[move.Actor].Command);
         }
@@ -93,11 +93,11 @@ internal sealed class QuorumModel(ModelOptions options)
     }
 
     public static string Describe(ModelState state, Move move) =>
-        move.Happening == Happening.Deliver
+        move.Kind == MoveKind.Deliver
             ? $"{Describe(state.Messages[move.Actor].Command)} arrives at {state.Messages[move.Actor].Command.Member.Id}"
-        : move.Happening <= Happening.ActivationDies || move.Happening == Happening.WriteCheckpoint
-            ? $"activation {move.Actor}: {move.Happening}{(move.Happening is Happening.LookWithout or Happening.LookBack or Happening.LookPast ? $" {(char)('a' + move.Other)}" : "")}"
-        : $"{(char)('a' + move.Actor)}: {move.Happening}{(move.Happening == Happening.Dispute ? $" over {(char)('a' + move.Other)}" : "")}";
+        : move.Kind <= MoveKind.ActivationDies || move.Kind == MoveKind.WriteCheckpoint
+            ? $"activation {move.Actor}: {move.Kind}{(move.Kind is MoveKind.LookWithout or MoveKind.LookBack or MoveKind.LookPast ? $" {(char)('a' + move.Other)}" : "")}"
+        : $"{(char)('a' + move.Actor)}: {move.Kind}{(move.Kind == MoveKind.Dispute ? $" over {(char)('a' + move.Other)}" : "")}";
 
     private static string Describe(QuorumCommand command) =>
         command is Prepare prepare

@@ -2,12 +2,12 @@ namespace DivCo.Cluster.Tests.Trials.Model;
 
 /// <param name="States">Number of different states visited.</param>
 /// <param name="Exhausted">True if every state within the bounds was visited.</param>
-/// <param name="Happenings">Kinds of events that took place.</param>
+/// <param name="MoveKinds">Kinds of events that took place.</param>
 /// <param name="CounterExample">The moves that lead to a violated invariant, and a description of the violation. Null if all invariants held.</param>
 internal sealed record SearchResult(
     int States,
     bool Exhausted,
-    IReadOnlySet<Happening> Happenings,
+    IReadOnlySet<MoveKind> MoveKinds,
     string? CounterExample
 );
 
@@ -20,10 +20,10 @@ internal static class StateSearch
     {
         var seen = new HashSet<UInt128>();
         var found = new List<(int Parent, string Move)>();
-        var happenings = new HashSet<Happening>();
+        var moveKinds = new HashSet<MoveKind>();
         var queue = new Queue<(ModelState State, int Index)>();
         var initial = model.Initial();
-        seen.Add(ModelHash.Of(initial));
+        seen.Add(ModelHash.Compute(initial));
         found.Add((-1, ""));
         queue.Enqueue((initial, 0));
         while (queue.TryDequeue(out var entry))
@@ -35,25 +35,25 @@ internal static class StateSearch
 
             foreach (var move in model.Moves(entry.State))
             {
-                if (model.Apply(entry.State, move) is not { } next || !seen.Add(ModelHash.Of(next)))
+                if (model.Apply(entry.State, move) is not { } next || !seen.Add(ModelHash.Compute(next)))
                 {
                     continue;
                 }
 
-                happenings.Add(move.Happening);
+                moveKinds.Add(move.Kind);
                 if (next.Violation is not null)
                 {
                     return new SearchResult(
                         seen.Count,
                         false,
-                        happenings,
+                        moveKinds,
                         Trace(found, entry.Index) + Line(entry.State, move) + next.Violation
                     );
                 }
 
                 if (seen.Count >= most)
                 {
-                    return new SearchResult(seen.Count, false, happenings, null);
+                    return new SearchResult(seen.Count, false, moveKinds, null);
                 }
 
                 found.Add((entry.Index, Line(entry.State, move)));
@@ -61,7 +61,7 @@ internal static class StateSearch
             }
         }
 
-        return new SearchResult(seen.Count, true, happenings, null);
+        return new SearchResult(seen.Count, true, moveKinds, null);
     }
 
     /// <summary>
@@ -73,32 +73,32 @@ internal static class StateSearch
     {
         var random = new Random(seed);
         var seen = new HashSet<UInt128>();
-        var happenings = new HashSet<Happening>();
+        var moveKinds = new HashSet<MoveKind>();
         for (var walk = 0; walk < walks; walk++)
         {
-            var taste = Enum.GetValues<Happening>().Select(_ => Math.Exp(4 * random.NextDouble())).ToArray();
+            var weights = Enum.GetValues<MoveKind>().Select(_ => Math.Exp(4 * random.NextDouble())).ToArray();
             var state = model.Initial();
-            var here = ModelHash.Of(state);
+            var here = ModelHash.Compute(state);
             var trace = new List<(ModelState State, Move Move)>();
             for (var tries = 0; tries < 4 * length && trace.Count < length; tries++)
             {
                 // Moves that change nothing don't count as steps. Most of them deliver an old message again.
-                var move = Draw(model.Moves(state), taste, random);
-                if (model.Apply(state, move) is not { } next || ModelHash.Of(next) is var there && there == here)
+                var move = Draw(model.Moves(state), weights, random);
+                if (model.Apply(state, move) is not { } next || ModelHash.Compute(next) is var there && there == here)
                 {
                     continue;
                 }
 
                 here = there;
                 trace.Add((state, move));
-                happenings.Add(move.Happening);
+                moveKinds.Add(move.Kind);
                 seen.Add(here);
                 if (next.Violation is not null)
                 {
                     return new SearchResult(
                         seen.Count,
                         false,
-                        happenings,
+                        moveKinds,
                         string.Concat(trace.Select(step => Line(step.State, step.Move))) + next.Violation
                     );
                 }
@@ -109,38 +109,38 @@ internal static class StateSearch
             end?.Invoke(state);
         }
 
-        return new SearchResult(seen.Count, false, happenings, null);
+        return new SearchResult(seen.Count, false, moveKinds, null);
     }
 
-    private static Move Draw(List<Move> moves, double[] taste, Random random)
+    private static Move Draw(List<Move> moves, double[] weights, Random random)
     {
-        Span<int> counts = stackalloc int[taste.Length];
+        Span<int> counts = stackalloc int[weights.Length];
         foreach (var move in moves)
         {
-            counts[(int)move.Happening]++;
+            counts[(int)move.Kind]++;
         }
 
         var sum = 0.0;
-        for (var happening = 0; happening < taste.Length; happening++)
+        for (var kind = 0; kind < weights.Length; kind++)
         {
-            sum += counts[happening] > 0 ? taste[happening] : 0;
+            sum += counts[kind] > 0 ? weights[kind] : 0;
         }
 
         var draw = random.NextDouble() * sum;
         var drawn = -1;
-        for (var happening = 0; happening < taste.Length && draw >= 0; happening++)
+        for (var kind = 0; kind < weights.Length && draw >= 0; kind++)
         {
-            if (counts[happening] > 0)
+            if (counts[kind] > 0)
             {
-                drawn = happening;
-                draw -= taste[happening];
+                drawn = kind;
+                draw -= weights[kind];
             }
         }
 
         var nth = random.Next(counts[drawn]);
         foreach (var move in moves)
         {
-            if ((int)move.Happening == drawn && nth-- == 0)
+            if ((int)move.Kind == drawn && nth-- == 0)
             {
                 return move;
             }

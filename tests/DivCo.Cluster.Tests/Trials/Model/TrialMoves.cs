@@ -12,7 +12,7 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
     private static readonly DateTimeOffset _late = _now + TimeSpan.FromHours(1);
     private static readonly HashSet<string> _none = [];
 
-    public static void Enabled(ModelState state, List<Move> moves)
+    public static void AddEnabled(ModelState state, List<Move> moves)
     {
         for (var slot = 0; slot < 2; slot++)
         {
@@ -20,35 +20,35 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
             {
                 if (state.ActivationFaults > 0 || state.Activations[1 - slot] is null)
                 {
-                    moves.Add(new Move(Happening.Activate, slot));
+                    moves.Add(new Move(MoveKind.Activate, slot));
                 }
 
                 continue;
             }
 
-            moves.Add(new Move(Happening.Look, slot));
-            moves.Add(new Move(Happening.LookLate, slot));
+            moves.Add(new Move(MoveKind.Look, slot));
+            moves.Add(new Move(MoveKind.LookLate, slot));
             for (var worker = 0; worker < state.Workers.Length; worker++)
             {
                 if ((state.Leased & (1 << worker)) != 0)
                 {
-                    moves.Add(new Move(Happening.LookWithout, slot, worker));
-                    moves.Add(new Move(Happening.LookPast, slot, worker));
+                    moves.Add(new Move(MoveKind.LookWithout, slot, worker));
+                    moves.Add(new Move(MoveKind.LookPast, slot, worker));
                     if (activation.Older[worker] is not null)
                     {
-                        moves.Add(new Move(Happening.LookBack, slot, worker));
+                        moves.Add(new Move(MoveKind.LookBack, slot, worker));
                     }
                 }
             }
 
             if (activation.State.Verdict is not null)
             {
-                moves.Add(new Move(Happening.Quarantine, slot));
+                moves.Add(new Move(MoveKind.Quarantine, slot));
             }
 
             if (state.ActivationFaults > 0)
             {
-                moves.Add(new Move(Happening.ActivationDies, slot));
+                moves.Add(new Move(MoveKind.ActivationDies, slot));
             }
 
             if (
@@ -58,7 +58,7 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
                 && proposal != state.Durable
             )
             {
-                moves.Add(new Move(Happening.WriteCheckpoint, slot));
+                moves.Add(new Move(MoveKind.WriteCheckpoint, slot));
             }
         }
     }
@@ -76,20 +76,20 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
     public bool Make(Move move, bool bounded)
     {
         var slot = move.Actor;
-        switch (move.Happening)
+        switch (move.Kind)
         {
-            case Happening.Activate:
+            case MoveKind.Activate:
                 state.ActivationFaults -= state.Activations[1 - slot] is null ? 0 : 1;
                 state.Activations[slot] = Read(state);
                 return true;
-            case Happening.ActivationDies:
+            case MoveKind.ActivationDies:
                 state.ActivationFaults--;
                 state.Activations[slot] = null;
                 return true;
-            case Happening.Quarantine:
+            case MoveKind.Quarantine:
                 Quarantine(slot);
                 return true;
-            case Happening.WriteCheckpoint:
+            case MoveKind.WriteCheckpoint:
                 var thread = Rank0(state.Activations[slot]!, state)!;
                 state.Durable = Proposal(thread)!.Value;
                 state.Checkpoint = QuorumSource.FromCheckpoint(
@@ -110,23 +110,23 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
                 state.Activations[slot] = state.Activations[slot]! with { Version = state.Version };
                 return true;
             default:
-                return Look(move, bounded);
+                return Poll(move, bounded);
         }
     }
 
-    private bool Look(Move move, bool bounded)
+    private bool Poll(Move move, bool bounded)
     {
-        var heard = Hear(state.Activations[move.Actor]!, move);
-        var late = move.Happening is Happening.LookLate or Happening.LookPast;
+        var polled = ReceiveReports(state.Activations[move.Actor]!, move);
+        var late = move.Kind is MoveKind.LookLate or MoveKind.LookPast;
         var decision = QuorumLifecycle.Next(
-            heard.State,
-            View(heard, move, late ? _late : _now),
+            polled.State,
+            View(polled, move, late ? _late : _now),
             new QuorumSize(options.Min, options.Workers),
             QuorumTimeouts.Default
         );
         decision = options.Mutation switch
         {
-            Mutation.TakesAnySource => WithAnySource(decision, heard),
+            Mutation.TakesAnySource => WithAnySource(decision, polled),
             Mutation.StartsWithoutTheOthers => WithoutGo(decision),
             _ => decision,
         };
@@ -135,17 +135,17 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
             return false;
         }
 
-        var written = ReferenceEquals(decision.State, heard.State);
-        if (!written && heard.Version == state.Version)
+        var written = ReferenceEquals(decision.State, polled.State);
+        if (!written && polled.Version == state.Version)
         {
             state.Record = decision.State with { Since = _now };
             state.Version++;
-            state.Convicted |= decision.State.Verdict is { Outvoted: { } outvoted } ? 1 << (outvoted[0] - 'a') : 0;
-            heard = heard with { State = state.Record, Version = state.Version };
+            state.EverOutvoted |= decision.State.Verdict is { Outvoted: { } outvoted } ? 1 << (outvoted[0] - 'a') : 0;
+            polled = polled with { State = state.Record, Version = state.Version };
             written = true;
         }
 
-        state.Activations[move.Actor] = written ? heard : null;
+        state.Activations[move.Actor] = written ? polled : null;
         if (written || options.Mutation == Mutation.SendsBeforeItWrites)
         {
             Send(decision.Commands);
@@ -173,7 +173,7 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
         state.Activations[slot] = activation with { State = state.Record, Version = state.Version };
     }
 
-    private ModelActivation Hear(ModelActivation activation, Move move)
+    private ModelActivation ReceiveReports(ModelActivation activation, Move move)
     {
         QuorumReport?[] reports = [.. activation.Reports];
         QuorumReport?[] older = [.. activation.Older];
@@ -183,13 +183,13 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
             var i = worker.Index;
             if (
                 (state.Leased & (1 << i)) == 0
-                || (i == move.Other && move.Happening is Happening.LookWithout or Happening.LookPast)
+                || (i == move.Other && move.Kind is MoveKind.LookWithout or MoveKind.LookPast)
             )
             {
                 continue;
             }
 
-            if (i == move.Other && move.Happening == Happening.LookBack)
+            if (i == move.Other && move.Kind == MoveKind.LookBack)
             {
                 (reports[i], older[i]) = (older[i], null);
                 continue;
@@ -213,20 +213,20 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
         };
     }
 
-    private QuorumView View(ModelActivation heard, Move move, DateTimeOffset now)
+    private QuorumView View(ModelActivation polled, Move move, DateTimeOffset now)
     {
         var leased = new List<Device>();
-        var sightings = new Dictionary<string, ReceivedReport>();
+        var reports = new Dictionary<string, ReceivedReport>();
         var survivors = false;
         for (var i = 0; i < state.Workers.Length; i++)
         {
             if ((state.Leased & (1 << i)) != 0)
             {
-                leased.Add(ModelWorker.DeviceOf(i, heard.Incarnations[i]));
-                if (heard.Reports[i] is { } report)
+                leased.Add(ModelWorker.DeviceOf(i, polled.Incarnations[i]));
+                if (polled.Reports[i] is { } report)
                 {
-                    var silent = move.Happening == Happening.LookPast && move.Other == i;
-                    sightings[leased[^1].Id] = new ReceivedReport(report, silent ? _now : now);
+                    var silent = move.Kind == MoveKind.LookPast && move.Other == i;
+                    reports[leased[^1].Id] = new ReceivedReport(report, silent ? _now : now);
                     survivors |= report.Commit is not null;
                 }
             }
@@ -236,7 +236,7 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
             survivors && options.Mutation == Mutation.SurvivorsBeatCheckpoints
                 ? QuorumSource.Beginning
                 : state.Checkpoint;
-        return new QuorumView(leased, _none, sightings, checkpoint, Stop: false, now);
+        return new QuorumView(leased, _none, reports, checkpoint, Stop: false, now);
     }
 
     private void Send(IReadOnlyList<QuorumCommand> commands)
@@ -251,18 +251,18 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
         }
     }
 
-    private static QuorumDecision WithAnySource(QuorumDecision decision, ModelActivation heard)
+    private static QuorumDecision WithAnySource(QuorumDecision decision, ModelActivation polled)
     {
-        var first = Array.Find(heard.Reports, report =>
+        var first = Array.Find(polled.Reports, report =>
             report is { Phase: QuorumMemberPhase.Halted, Commit: not null } && report.Promised == decision.State.Epoch
         );
-        if (decision.State.Phase != QuorumPhase.Syncing || heard.State.Phase != QuorumPhase.Halting || first is null)
+        if (decision.State.Phase != QuorumPhase.Syncing || polled.State.Phase != QuorumPhase.Halting || first is null)
         {
             return decision;
         }
 
         var source = new QuorumSource(
-            ModelWorker.DeviceOf(Array.IndexOf(heard.Reports, first), first.Incarnation[0] - '0'),
+            ModelWorker.DeviceOf(Array.IndexOf(polled.Reports, first), first.Incarnation[0] - '0'),
             null,
             first.Commit!
         );

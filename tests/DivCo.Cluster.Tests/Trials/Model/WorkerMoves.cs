@@ -5,16 +5,16 @@ namespace DivCo.Cluster.Tests.Trials.Model;
 /// <summary>Events in the workers, their threads and their processes. Each method checks the invariants that its event could violate.</summary>
 internal sealed class WorkerMoves(ModelState state, ModelOptions options)
 {
-    public static void Enabled(ModelState state, int index, ModelOptions options, List<Move> moves)
+    public static void AddEnabled(ModelState state, int index, ModelOptions options, List<Move> moves)
     {
-        void Add(Happening happening, int other = 0) => moves.Add(new Move(happening, index, other));
+        void Add(MoveKind kind, int other = 0) => moves.Add(new Move(kind, index, other));
 
         var worker = state.Workers[index];
         if ((state.Leased & (1 << index)) == 0)
         {
-            if ((state.Convicted & (1 << index)) == 0)
+            if ((state.EverOutvoted & (1 << index)) == 0)
             {
-                Add(Happening.Lease);
+                Add(MoveKind.Lease);
             }
 
             return;
@@ -22,12 +22,12 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
 
         if (state.Crashes > 0)
         {
-            Add(Happening.WorkerDies);
+            Add(MoveKind.WorkerDies);
         }
 
         if (state.Drains > 0 && !worker.Participant.Leaving)
         {
-            Add(Happening.Drain);
+            Add(MoveKind.Drain);
         }
 
         if (worker.Thread is not { } thread)
@@ -37,51 +37,51 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
 
         if (state.Failures > 0)
         {
-            Add(Happening.ThreadFails);
+            Add(MoveKind.ThreadFails);
         }
 
         if (thread.Trains && CanCommit(state, thread, options))
         {
-            Add(Happening.Commit);
+            Add(MoveKind.Commit);
         }
 
         if (thread.Trains)
         {
             foreach (var outvoted in Outvotable(state, thread, options))
             {
-                Add(Happening.Dispute, outvoted);
+                Add(MoveKind.Dispute, outvoted);
             }
         }
 
         if (thread.Cancelled)
         {
-            Add(Happening.Leave);
+            Add(MoveKind.Leave);
         }
         else if (thread.Trains)
         {
             if (thread.Updates == options.Updates)
             {
-                Add(Happening.Complete);
+                Add(MoveKind.Complete);
             }
 
             for (var peer = 0; peer < state.Workers.Length; peer++)
             {
                 if (peer != index && (thread.Members & (1 << peer)) != 0)
                 {
-                    Add(Happening.LoseAPeer, peer);
+                    Add(MoveKind.LoseAPeer, peer);
                 }
             }
         }
         else if (worker.Participant.Assignment!.Source.Member is null)
         {
-            Add(Happening.Load);
+            Add(MoveKind.Load);
         }
         else
         {
-            Add(Happening.LoseTheSource);
+            Add(MoveKind.LoseTheSource);
             if (Source(state, worker, options) is not null)
             {
-                Add(thread.FirstHalf is null ? Happening.ReceiveHalf : Happening.ReceiveRest);
+                Add(thread.FirstHalf is null ? MoveKind.ReceiveHalf : MoveKind.ReceiveRest);
             }
         }
     }
@@ -150,18 +150,18 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
     {
         var worker = state.Workers[move.Actor];
         var thread = worker.Thread;
-        switch (move.Happening)
+        switch (move.Kind)
         {
-            case Happening.Commit:
+            case MoveKind.Commit:
                 Commit(worker, thread!);
                 break;
-            case Happening.LoseAPeer:
+            case MoveKind.LoseAPeer:
                 Leave(worker, QuorumExit.PeerLost, Held(worker), ModelWorker.DeviceOf(move.Other, 0).Id);
                 break;
-            case Happening.Dispute:
+            case MoveKind.Dispute:
                 if (state.VerdictOf(thread!.Epoch) is null)
                 {
-                    state.Judge(thread.Epoch, thread.Updates, move.Other);
+                    state.RecordVerdict(thread.Epoch, thread.Updates, move.Other);
                 }
 
                 var verdict = new QuorumVerdict(
@@ -181,13 +181,13 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
                     verdict: verdict
                 );
                 break;
-            case Happening.Complete:
+            case MoveKind.Complete:
                 Leave(worker, QuorumExit.Completed, Held(worker));
                 break;
-            case Happening.Leave:
+            case MoveKind.Leave:
                 Leave(worker, QuorumExit.Halted, Held(worker));
                 break;
-            case Happening.ReceiveHalf:
+            case MoveKind.ReceiveHalf:
                 Put(
                     worker with
                     {
@@ -196,32 +196,32 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
                     }
                 );
                 break;
-            case Happening.ReceiveRest:
+            case MoveKind.ReceiveRest:
                 var whole = Source(state, worker, options)!.Holds;
                 Receive(worker, whole == thread!.FirstHalf ? whole!.Value : History.Torn);
                 break;
-            case Happening.LoseTheSource:
+            case MoveKind.LoseTheSource:
                 Leave(worker, QuorumExit.PeerLost, Held(worker), worker.Participant.Assignment!.Source.Member!.Id);
                 break;
-            case Happening.Load:
+            case MoveKind.Load:
                 Receive(
                     worker,
                     worker.Participant.Assignment!.Source.Checkpoint is null ? History.Untrained : state.Durable
                 );
                 break;
-            case Happening.ThreadFails:
+            case MoveKind.ThreadFails:
                 state.Failures--;
                 Leave(worker with { Holds = null }, QuorumExit.Failed, null);
                 break;
-            case Happening.WorkerDies:
+            case MoveKind.WorkerDies:
                 state.Crashes--;
                 Put(ModelWorker.Fresh(worker.Index, worker.Incarnation + 1));
                 break;
-            case Happening.Drain:
+            case MoveKind.Drain:
                 state.Drains--;
                 Put(worker with { Participant = worker.Participant with { Leaving = true } });
                 break;
-            case Happening.Lease:
+            case MoveKind.Lease:
                 state.Leased |= 1 << worker.Index;
                 break;
         }

@@ -49,15 +49,15 @@ public sealed class NetworksTests
         );
         Assert.Equal([3L, 3, size, size], images.shape);
 
-        var judgement = discriminator.Judge(
+        var output = discriminator.Forward(
             Started(discriminator.Parameters),
             new CallBuffers(null, Scratch(discriminator.Statistics)),
             images,
             labels
         );
-        Assert.Equal(4, judgement.Trunk.shape[2]);
-        Assert.Equal([3L], judgement.ForRows(rows => rows).Logits.shape);
-        Assert.Equal([3L, heads.FeatureLength], heads.Features(Started(heads.Frozen), judgement.Trunk).shape);
+        Assert.Equal(4, output.Trunk.shape[2]);
+        Assert.Equal([3L], output.ForRows(rows => rows).Logits.shape);
+        Assert.Equal([3L, heads.FeatureLength], heads.Features(Started(heads.Frozen), output.Trunk).shape);
     }
 
     [Fact]

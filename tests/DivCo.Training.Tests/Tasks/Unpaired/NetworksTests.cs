@@ -98,10 +98,10 @@ public sealed class NetworksTests
             Same(mean, AttributeEncoder.Forward(parameters, domain, images).Mean);
             Same(logVariance, AttributeEncoder.Forward(parameters, domain, images).LogVariance);
             Same(reference.Generate(name, contents, latents), Generator.Forward(parameters, domain, contents, latents));
-            Same(reference.JudgeContent(contents, halvings), content.Forward(parameters, contents));
+            Same(reference.DiscriminateContent(contents, halvings), content.Forward(parameters, contents));
         }
 
-        Assert.All(reference.Judge("d", images, layers).Zip(image.Forward(parameters, images)), pair =>
+        Assert.All(reference.Discriminate("d", images, layers).Zip(image.Forward(parameters, images)), pair =>
             Same(pair.First, pair.Second)
         );
     }

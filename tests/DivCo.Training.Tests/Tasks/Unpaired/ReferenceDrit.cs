@@ -129,8 +129,8 @@ internal sealed class ReferenceDrit
         new()
         {
             ["loss_content_d"] = Sum(
-                Cross(_networks.JudgeContent(a.detach(), Halvings), false),
-                Cross(_networks.JudgeContent(b.detach(), Halvings), true)
+                Cross(_networks.DiscriminateContent(a.detach(), Halvings), false),
+                Cross(_networks.DiscriminateContent(b.detach(), Halvings), true)
             ),
         };
 
@@ -239,12 +239,12 @@ internal sealed class ReferenceDrit
         );
 
     private Tensor Multi(string name, Tensor images, bool target) =>
-        _networks.Judge(name, images, Layers).Select(map => Cross(map, target)).Aggregate(Sum);
+        _networks.Discriminate(name, images, Layers).Select(map => Cross(map, target)).Aggregate(Sum);
 
     private Tensor Undecided(Tensor content)
     {
         using var half = 0.5.ToScalar();
-        var logits = _networks.JudgeContent(content, Halvings);
+        var logits = _networks.DiscriminateContent(content, Halvings);
         return Sum(Cross(logits, true), Cross(logits, false)).mul(half);
     }
 

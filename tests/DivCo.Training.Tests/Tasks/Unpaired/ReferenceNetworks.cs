@@ -67,7 +67,7 @@ internal sealed class ReferenceNetworks(IReadOnlyDictionary<string, Tensor> para
     }
 
     /// <param name="layers">The number of layers with kernel 4 for each size of the images.</param>
-    public Tensor[] Judge(string name, Tensor images, int layers)
+    public Tensor[] Discriminate(string name, Tensor images, int layers)
     {
         var smaller = ThreeByThree(images);
         return [.. new[] { images, smaller, ThreeByThree(smaller) }.Select(Scale)];
@@ -84,7 +84,7 @@ internal sealed class ReferenceNetworks(IReadOnlyDictionary<string, Tensor> para
     }
 
     /// <param name="halvings">The number of layers with kernel 7.</param>
-    public Tensor JudgeContent(Tensor x, int halvings)
+    public Tensor DiscriminateContent(Tensor x, int halvings)
     {
         for (var layer = 1; layer <= halvings; layer++)
         {

@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging;
 namespace DivCo.Board.Tests;
 
 /// <summary>Fake cluster that serves the public API on a real socket. Tests add and change its sweeps in memory.</summary>
-internal sealed class MadeUpCluster : IAsyncDisposable
+internal sealed class FakeCluster : IAsyncDisposable
 {
     /// <summary>The cluster knows every caller by this user name.</summary>
     public const string Caller = "somebody";
@@ -28,9 +28,9 @@ internal sealed class MadeUpCluster : IAsyncDisposable
 
     public List<Device> Devices { get; } = [];
 
-    public static async Task<MadeUpCluster> Start()
+    public static async Task<FakeCluster> Start()
     {
-        var cluster = new MadeUpCluster();
+        var cluster = new FakeCluster();
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.UseKestrel(kestrel =>
@@ -51,7 +51,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
     {
         lock (_lock)
         {
-            _sweeps[sweep.Id] = MadeUpSweep.Summed(sweep);
+            _sweeps[sweep.Id] = FakeSweep.UpdateSummary(sweep);
         }
     }
 
@@ -64,7 +64,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
             var trial = sweep.Status.Trials[TrialId.Parse(trialId).Index];
             change(trial);
             trial.Revision = ++sweep.Status.Revision;
-            MadeUpSweep.Summed(sweep);
+            FakeSweep.UpdateSummary(sweep);
         }
     }
 
@@ -82,7 +82,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
                 trial.Revision = sweep.Status.Revision;
             }
 
-            return Task.FromResult(MadeUpSweep.Summed(sweep).Clone());
+            return Task.FromResult(FakeSweep.UpdateSummary(sweep).Clone());
         }
     }
 
@@ -129,7 +129,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
             ? found
             : throw new RpcException(new(StatusCode.NotFound, $"there is no trial {id}"));
 
-    private sealed class Sweeps(MadeUpCluster cluster) : SweepService.SweepServiceBase
+    private sealed class Sweeps(FakeCluster cluster) : SweepService.SweepServiceBase
     {
         public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
         {
@@ -157,7 +157,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
                         (trial.Revision > request.ChangedAfter || request.ChangedAfter == 0)
                         && (request.States.Count == 0 || request.States.Contains(trial.State))
                     );
-                    trials = request.OrderBy == "value" ? MadeUpSweep.BestFirst(trials) : trials;
+                    trials = request.OrderBy == "value" ? FakeSweep.BestFirst(trials) : trials;
                     var from = request.PageToken == "" ? 0 : int.Parse(request.PageToken);
                     var page = trials.Skip(from).Take(request.PageSize + 1).Select(trial => trial.Clone()).ToList();
                     return new ListTrialsResponse
@@ -183,7 +183,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
         {
             cluster.Admit(context);
             foreach (
-                var report in MadeUpSweep
+                var report in FakeSweep
                     .HistoryOf(cluster.FindTrial(request.TrialId))
                     .Where(report => report.Step > request.AfterStep)
             )
@@ -282,7 +282,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
         }
     }
 
-    private sealed class Checkpoints(MadeUpCluster cluster) : CheckpointService.CheckpointServiceBase
+    private sealed class Checkpoints(FakeCluster cluster) : CheckpointService.CheckpointServiceBase
     {
         private static readonly byte[] _high = Read("samples.png"),
             _low = Read("pairs.png");
@@ -295,7 +295,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
             return Task.FromResult(
                 new ListCheckpointsResponse
                 {
-                    Checkpoints = { Steps(trial).TakeLast(3).Select(step => MadeUpSweep.CheckpointOf(trial, step)) },
+                    Checkpoints = { Steps(trial).TakeLast(3).Select(step => FakeSweep.CheckpointOf(trial, step)) },
                 }
             );
         }
@@ -350,7 +350,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
         }
 
         private static IEnumerable<int> Steps(Trial trial) =>
-            Enumerable.Range(1, trial.Step / MadeUpSweep.Every).Select(number => number * MadeUpSweep.Every);
+            Enumerable.Range(1, trial.Step / FakeSweep.Every).Select(number => number * FakeSweep.Every);
 
         private static FileChunk Chunk(string file, byte[] content, byte[] part) =>
             new()
@@ -362,7 +362,7 @@ internal sealed class MadeUpCluster : IAsyncDisposable
             };
     }
 
-    private sealed class Cluster(MadeUpCluster cluster) : ClusterService.ClusterServiceBase
+    private sealed class Cluster(FakeCluster cluster) : ClusterService.ClusterServiceBase
     {
         public override Task<Access> GetAccess(GetAccessRequest request, ServerCallContext context)
         {

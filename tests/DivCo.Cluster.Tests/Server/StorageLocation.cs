@@ -3,11 +3,11 @@ using DivCo.Cluster.Storage;
 namespace DivCo.Cluster.Tests.Server;
 
 /// <summary>Storage of a test cluster as one command-line argument: a folder, or <c>redis=endpoints</c>.</summary>
-internal sealed record RecordsPlace(string Word)
+internal sealed record StorageLocation(string Word)
 {
     private const string Redis = "redis=";
 
-    public static RecordsPlace Of(RedisProcess redis) => new(Redis + redis.Endpoints);
+    public static StorageLocation Of(RedisProcess redis) => new(Redis + redis.Endpoints);
 
     public void AddTo(ISiloBuilder silo)
     {

@@ -6,7 +6,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Board.Tests;
 
 /// <summary>Fake sweep over three settings: one matters a lot, one a little, and one not at all.</summary>
-internal static class MadeUpSweep
+internal static class FakeSweep
 {
     public const int Steps = 1500,
         Every = 250;
@@ -14,7 +14,7 @@ internal static class MadeUpSweep
     private static readonly DateTimeOffset _start = new(2026, 11, 23, 12, 0, 0, TimeSpan.Zero);
 
     /// <param name="running">Number of running trials. The same number of queued trials follows them at the end of the list.</param>
-    public static Sweep Of(string id, int trials, int running = 2, bool withWords = false)
+    public static Sweep Create(string id, int trials, int running = 2, bool withWords = false)
     {
         var random = new Random(1);
         var spec = new SweepSpec
@@ -70,7 +70,7 @@ internal static class MadeUpSweep
                 Reason = $"{running} trials are training",
                 Revision = 7,
                 SubmittedAt = _start.ToTimestamp(),
-                SubmittedBy = MadeUpCluster.Caller,
+                SubmittedBy = FakeCluster.Caller,
                 Team = "vision",
                 TimeSpent = new()
                 {
@@ -104,7 +104,7 @@ internal static class MadeUpSweep
     {
         const string Diverged =
             "loss_adv became NaN at step 5: the training has diverged; lower optimizer.lr (now 1) or the weights of the losses";
-        var sweep = Of(id, 3, running: 0);
+        var sweep = Create(id, 3, running: 0);
         (sweep.Status.State, sweep.Status.Reason) = (State.Failed, "3 failed of 3 trials");
         foreach (var (i, trial) in sweep.Status.Trials.Index())
         {
@@ -127,7 +127,7 @@ internal static class MadeUpSweep
     }
 
     /// <summary>Updates the counts, ranks and best trial of a sweep from its trials.</summary>
-    public static Sweep Summed(Sweep sweep)
+    public static Sweep UpdateSummary(Sweep sweep)
     {
         var trials = sweep.Status.Trials;
         int Count(State state) => trials.Count(trial => trial.State == state);
@@ -220,7 +220,7 @@ internal static class MadeUpSweep
             0.2 + (0.8 * random.NextDouble()),
             Math.Pow(10, -3 * random.NextDouble())
         );
-        var (objective, luck, fails) = (random.Next(3), random.NextDouble(), random.NextDouble() < 0.01 || index == 3);
+        var (objective, noise, fails) = (random.Next(3), random.NextDouble(), random.NextDouble() < 0.01 || index == 3);
         state = state == State.Succeeded && fails ? State.Failed : state;
         state = state == State.Succeeded && index % 7 == 5 ? State.Paused : state;
         var trial = new Trial
@@ -280,15 +280,15 @@ internal static class MadeUpSweep
             0.62
             - (0.16 * Math.Pow(Math.Log10(weight) - 0.35, 2))
             - (0.25 * Math.Pow(tau - 0.5, 2))
-            + (0.1 * (luck - 0.5))
+            + (0.1 * (noise - 0.5))
             - (withWords ? 0.07 * objective : 0);
         trial.Metrics.Add(
             new Dictionary<string, double>
             {
                 ["diversity"] = trial.Value,
-                ["loss_d"] = 1.1 + (0.2 * luck),
-                ["loss_g"] = 2.4 - luck,
-                ["samples_per_s"] = 270 + (9 * luck),
+                ["loss_d"] = 1.1 + (0.2 * noise),
+                ["loss_g"] = 2.4 - noise,
+                ["samples_per_s"] = 270 + (9 * noise),
             }
         );
         trial.Events.Add(Happened(0, 0, "started", "begins on worker-0/cpu0 and worker-1/cpu0", 2));

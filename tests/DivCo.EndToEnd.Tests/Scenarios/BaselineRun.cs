@@ -1,13 +1,13 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>An undisturbed sweep, trained once for all tests. Sweeps that are killed, stopped and resumed must end with the same hashes.</summary>
-internal sealed class Undisturbed
+internal sealed class BaselineRun
 {
     /// <summary>A sweep that trains for only a second or two, for tests that stop and resume it.</summary>
-    public static readonly Undisturbed Short = new(Specs.Tiny(steps: 60, every: 10));
+    public static readonly BaselineRun Short = new(Specs.Tiny(steps: 60, every: 10));
 
     /// <summary>A sweep that trains long enough to be disturbed several times, on one to three devices.</summary>
-    public static readonly Undisturbed Elastic = new(
+    public static readonly BaselineRun Elastic = new(
         Specs
             .Tiny(steps: 400, every: 100)
             .Replace("{workers: 2}", "{workers: 2, elastic: {min: 1, max: 3}}")
@@ -16,7 +16,7 @@ internal sealed class Undisturbed
 
     private readonly Lazy<Task<Hashes>> _hashes;
 
-    public Undisturbed(string spec)
+    public BaselineRun(string spec)
     {
         Spec = spec;
         _hashes = new(Run);
@@ -29,7 +29,7 @@ internal sealed class Undisturbed
     private async Task<Hashes> Run()
     {
         await using var scenario = new Scenario();
-        return Scenarios.Hashes.Of(
+        return Scenarios.Hashes.From(
             await scenario.Run(
                 "run",
                 scenario.Write("tiny.yaml", Spec),

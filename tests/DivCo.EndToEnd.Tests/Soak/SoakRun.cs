@@ -8,25 +8,25 @@ namespace DivCo.EndToEnd.Tests.Soak;
 /// <summary>One training run. Its servers are disturbed again and again until the training ends.</summary>
 /// <param name="kind">Kind of failure, such as kill -9.</param>
 /// <param name="number">Number of the training run, which is also its random seed.</param>
-/// <param name="whereabouts">Finds the servers with the sweep's grains and devices.</param>
-/// <param name="lastWords">Returns the complete output of the process that trains. Null while the process runs.</param>
-internal sealed class SoakStory(
+/// <param name="placement">Finds the servers with the sweep's grains and devices.</param>
+/// <param name="finalOutput">Returns the complete output of the process that trains. Null while the process runs.</param>
+internal sealed class SoakRun(
     string kind,
     int number,
     LossReports reports,
-    Whereabouts whereabouts,
-    Func<string?> lastWords
+    PlacementFinder placement,
+    Func<string?> finalOutput
 )
 {
     public const int Steps = 500;
     private const int BatchSize = 8;
-    private const int LongestCalm = 1500; // ms
+    private const int MaxPause = 1500; // ms
     private const int LongestLine = 400;
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(100);
 
     private readonly List<SoakEvent> _events = [];
 
-    public static Undisturbed Undisturbed { get; } =
+    public static BaselineRun Baseline { get; } =
         new(
             Specs
                 .Tiny(steps: Steps, every: 250)
@@ -42,19 +42,19 @@ internal sealed class SoakStory(
     /// <summary>Waits for a random time, and then until at least two servers train.</summary>
     /// <param name="choose">Chooses one of the servers that train. Returns null if none of them is suitable yet.</param>
     /// <returns>The server to disturb. Null if the training ended before one was chosen.</returns>
-    public async Task<string?> Victim(Func<IReadOnlyList<string>, string?> choose)
+    public async Task<string?> ChooseVictim(Func<IReadOnlyList<string>, string?> choose)
     {
-        await Task.Delay(Draw.Next(LongestCalm), TestContext.Current.CancellationToken);
+        await Task.Delay(Draw.Next(MaxPause), TestContext.Current.CancellationToken);
         var victim = await Deadline.Until(
             "a victim",
             () =>
                 Task.FromResult(
                     IsOver() ? ""
-                    : Trains() is { Count: > 1 } servers ? choose(servers)
+                    : FindTrainingServers() is { Count: > 1 } servers ? choose(servers)
                     : null
                 ),
             TimeSpan.FromMinutes(3),
-            whereabouts.ToString,
+            placement.ToString,
             _period
         );
         return victim == "" ? null : victim;
@@ -66,10 +66,10 @@ internal sealed class SoakStory(
     public async Task Disturb(string victim, Action what)
     {
         var epoch = reports.Last()!.Epoch;
-        var held = whereabouts.Leader == victim;
+        var held = placement.Leader == victim;
         var started = Stopwatch.GetTimestamp();
         what();
-        var next = await reports.After(epoch, Steps, lastWords, instead: WhatWasThere);
+        var next = await reports.After(epoch, Steps, finalOutput, instead: DescribePlacement);
         if (next.Epoch > epoch)
         {
             _events.Add(
@@ -95,7 +95,7 @@ internal sealed class SoakStory(
         var steps = reports.Steps;
         var lost = Enumerable.Range(1, Steps).Except(steps).Count();
         var twice = steps.Count - steps.Distinct().Count();
-        var isEqual = hashes == await SoakLedger.Undisturbed();
+        var isEqual = hashes == await SoakLedger.GetBaselineHashes();
         SoakLedger.Add(
             _events.Select(one =>
                 one with
@@ -106,14 +106,17 @@ internal sealed class SoakStory(
                 }
             )
         );
-        Assert.True(isEqual, $"{kind}, training run {number}: {hashes} instead of {await SoakLedger.Undisturbed()}");
+        Assert.True(
+            isEqual,
+            $"{kind}, training run {number}: {hashes} instead of {await SoakLedger.GetBaselineHashes()}"
+        );
         Assert.Equal((0, 0), (lost, twice));
     }
 
-    private string WhatWasThere()
+    private string DescribePlacement()
     {
         KeepLog();
-        return $"{whereabouts}. Log: {LogFile}";
+        return $"{placement}. Log: {LogFile}";
     }
 
     private string LogFile => Path.Combine(SoakLedger.Folder, $"{kind.Replace(' ', '-')}-{number}.log");
@@ -121,14 +124,14 @@ internal sealed class SoakStory(
     private void KeepLog() =>
         File.WriteAllLines(
             LogFile,
-            whereabouts.Log.Select(line => line.Length > LongestLine ? line[..LongestLine] : line)
+            placement.Log.Select(line => line.Length > LongestLine ? line[..LongestLine] : line)
         );
 
-    private bool IsOver() => lastWords() is not null || reports.Last()?.Step >= Steps;
+    private bool IsOver() => finalOutput() is not null || reports.Last()?.Step >= Steps;
 
     /// <summary>Returns the servers of the current quorum. Null until this quorum has committed an update.</summary>
-    private IReadOnlyList<string>? Trains() =>
-        whereabouts.Quorum is { } quorum && reports.Last()?.Epoch == quorum.Epoch ? quorum.Servers : null;
+    private IReadOnlyList<string>? FindTrainingServers() =>
+        placement.Quorum is { } quorum && reports.Last()?.Epoch == quorum.Epoch ? quorum.Servers : null;
 
     private static double Load() =>
         double.Parse(File.ReadAllText("/proc/loadavg").Split(' ')[0], CultureInfo.InvariantCulture);

@@ -5,15 +5,15 @@ using Grpc.Core;
 namespace DivCo.EndToEnd.Tests;
 
 /// <summary>A sweep of a scenario. To get the sweep's state, the tests ask any server that answers.</summary>
-internal sealed class SweepStory(Scenario scenario, string id)
+internal sealed class SweepDriver(Scenario scenario, string id)
 {
     private static readonly TimeSpan CallDeadline = TimeSpan.FromSeconds(10);
 
     public string Id => id;
 
     /// <summary>Returns the current state. Null if no server answers, such as right after a kill.</summary>
-    public Task<Sweep?> Look() =>
-        Ask(
+    public Task<Sweep?> TryGet() =>
+        CallAnyServer(
             (calls, deadline) =>
                 new SweepService.SweepServiceClient(calls)
                     .GetAsync(
@@ -25,9 +25,9 @@ internal sealed class SweepStory(Scenario scenario, string id)
         );
 
     /// <summary>Returns the checkpoints of a trial, oldest first.</summary>
-    public async Task<IReadOnlyList<Checkpoint>> Checkpoints(int trial = 0) =>
+    public async Task<IReadOnlyList<Checkpoint>> ListCheckpoints(int trial = 0) =>
         (
-            await Ask(
+            await CallAnyServer(
                 (calls, deadline) =>
                     new CheckpointService.CheckpointServiceClient(calls)
                         .ListAsync(
@@ -40,33 +40,33 @@ internal sealed class SweepStory(Scenario scenario, string id)
         ).Checkpoints;
 
     /// <summary>Waits until the sweep has the wanted state.</summary>
-    public async Task<Sweep> Becomes(string what, Func<Sweep, bool> wanted, TimeSpan? within = null)
+    public async Task<Sweep> WaitUntil(string what, Func<Sweep, bool> wanted, TimeSpan? within = null)
     {
         Sweep? last = null;
         return await Deadline.Until(
             $"sweep {id} to {what}",
-            async () => (last = await Look() ?? last) is { } sweep && wanted(sweep) ? sweep : null,
+            async () => (last = await TryGet() ?? last) is { } sweep && wanted(sweep) ? sweep : null,
             within ?? Deadline.Training,
             () => $"It was: {last}"
         );
     }
 
     /// <summary>Waits until a trial has reached a step.</summary>
-    public Task<Sweep> Reaches(int step, int trial = 0) =>
-        Becomes($"reach step {step} in trial {trial}", sweep =>
+    public Task<Sweep> WaitForStep(int step, int trial = 0) =>
+        WaitUntil($"reach step {step} in trial {trial}", sweep =>
             sweep.Status.Trials.Any(it => it.Id == $"{id}/{trial}" && it.Step >= step)
         );
 
     /// <summary>Waits until a trial has a durable checkpoint of the given step or a later one.</summary>
-    public Task<Sweep> HasCheckpoint(int step, int trial = 0) =>
-        Becomes($"have a checkpoint of step {step} in trial {trial}", sweep =>
+    public Task<Sweep> WaitForCheckpoint(int step, int trial = 0) =>
+        WaitUntil($"have a checkpoint of step {step} in trial {trial}", sweep =>
             sweep.Status.Trials.Any(it => it.Id == $"{id}/{trial}" && it.Checkpoint?.Step >= step)
         );
 
-    public Task<Sweep> Succeeds() => EndsAs(State.Succeeded);
+    public Task<Sweep> WaitForSuccess() => WaitForEnd(State.Succeeded);
 
-    public Task<Sweep> EndsAs(State state) =>
-        Becomes($"end as {state}", sweep =>
+    public Task<Sweep> WaitForEnd(State state) =>
+        WaitUntil($"end as {state}", sweep =>
             sweep.Status.State == state
             || (
                 sweep.Status.State is State.Succeeded or State.Failed or State.Stopped
@@ -79,13 +79,13 @@ internal sealed class SweepStory(Scenario scenario, string id)
     public async Task<Sweep> Stop()
     {
         (await scenario.Run("stop", id)).MustSucceed();
-        return await EndsAs(State.Stopped);
+        return await WaitForEnd(State.Stopped);
     }
 
     /// <summary>Resumes the sweep from its last checkpoint.</summary>
     public async Task Resume() => (await scenario.Run("resume", id)).MustSucceed();
 
-    private async Task<T?> Ask<T>(Func<CallInvoker, DateTime, Task<T>> call)
+    private async Task<T?> CallAnyServer<T>(Func<CallInvoker, DateTime, Task<T>> call)
         where T : class
     {
         foreach (var server in scenario.Servers.Where(server => server.IsServing))

@@ -7,7 +7,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace DivCo.EndToEnd.Tests.Processes;
 
 /// <summary>Test client that connects to a TLS port, perhaps without a valid certificate.</summary>
-internal sealed class Knock : IDisposable
+internal sealed class TlsProbe : IDisposable
 {
     /// <summary>First bytes of an HTTP/2 client: the preface and empty settings. A server answers them only if it accepts the client.</summary>
     private static readonly byte[] Preface = [.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, 0, 0, 0, 4, 0, 0, 0, 0, 0];

@@ -6,40 +6,40 @@ using Microsoft.Extensions.Logging;
 namespace DivCo.Board.Tests;
 
 /// <summary>Load balancer that sends each request to the next gateway in turn.</summary>
-internal sealed class TurningProxy : IAsyncDisposable
+internal sealed class RoundRobinProxy : IAsyncDisposable
 {
     private readonly HttpClient _client = new(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false });
     private readonly WebApplication _app;
     private CancellationTokenSource _streams = new();
     private int _turn;
 
-    private TurningProxy(WebApplication app) => _app = app;
+    private RoundRobinProxy(WebApplication app) => _app = app;
 
     public string Address => _app.Urls.Single();
 
-    public static async Task<TurningProxy> Before(params string[] gateways)
+    public static async Task<RoundRobinProxy> Start(params string[] gateways)
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.UseKestrel(kestrel => kestrel.Listen(System.Net.IPAddress.Loopback, 0));
-        var proxy = new TurningProxy(builder.Build());
-        proxy._app.Run(call => proxy.Pass(call, gateways[Interlocked.Increment(ref proxy._turn) % gateways.Length]));
+        var proxy = new RoundRobinProxy(builder.Build());
+        proxy._app.Run(call => proxy.Forward(call, gateways[Interlocked.Increment(ref proxy._turn) % gateways.Length]));
         await proxy._app.StartAsync();
         return proxy;
     }
 
     /// <summary>Closes every connection with an unfinished response.</summary>
-    public void Break() => Interlocked.Exchange(ref _streams, new()).Cancel();
+    public void AbortStreams() => Interlocked.Exchange(ref _streams, new()).Cancel();
 
     public async ValueTask DisposeAsync()
     {
-        Break();
+        AbortStreams();
         await _app.DisposeAsync();
         _client.Dispose();
         _streams.Dispose();
     }
 
-    private async Task Pass(HttpContext call, string gateway)
+    private async Task Forward(HttpContext call, string gateway)
     {
         using var either = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted, _streams.Token);
         using var request = new HttpRequestMessage(

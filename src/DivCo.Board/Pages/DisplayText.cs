@@ -8,7 +8,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Board.Pages;
 
 /// <summary>Formats numbers, times, states and addresses for the pages.</summary>
-internal static class Words
+internal static class DisplayText
 {
     /// <summary>Formats a number with three significant digits.</summary>
     public static string Number(double? value) =>
@@ -132,7 +132,7 @@ internal static class Words
     }
 
     /// <summary>Returns whether something is wrong with a trial. That includes waiting because the disk is full, but not waiting for devices.</summary>
-    public static bool IsTrouble(Trial trial) =>
+    public static bool HasProblem(Trial trial) =>
         trial.State == Protocol.V1.State.Failed || trial.Collapse is not null || trial.HasProblem;
 
     public static bool HasEnded(State state) =>

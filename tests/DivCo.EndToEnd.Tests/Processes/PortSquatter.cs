@@ -4,7 +4,7 @@ namespace DivCo.EndToEnd.Tests.Processes;
 /// A process of another user that takes the loopback port of a server that
 /// has exited. Any user can do that. The process reports what it receives.
 /// </summary>
-internal static class Stranger
+internal static class PortSquatter
 {
     private const string Listener = """
         use IO::Socket::INET; $| = 1;
@@ -21,6 +21,6 @@ internal static class Stranger
             "setpriv",
             ["--reuid", "65534", "--regid", "65534", "--clear-groups", "perl", "-e", Listener]
         );
-        return (process, $"http://127.0.0.1:{(await process.Says("port ")).Split(' ')[1]}");
+        return (process, $"http://127.0.0.1:{(await process.WaitForLine("port ")).Split(' ')[1]}");
     }
 }
