@@ -1,3 +1,5 @@
+using Orleans.Placement;
+
 namespace DivCo.Cluster.Tests.Server;
 
 internal interface ICounterGrain : IGrainWithStringKey
@@ -21,6 +23,8 @@ internal sealed class CounterState
     public int Ticks { get; set; }
 }
 
+/// <summary>A counter on a random silo. With Orleans' default placement, which depends on the load, all counters can end up on one silo.</summary>
+[RandomPlacement]
 internal sealed class CounterGrain(
     [PersistentState("counter")] IPersistentState<CounterState> state,
     ILocalSiloDetails silo

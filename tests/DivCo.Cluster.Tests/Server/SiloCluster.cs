@@ -70,6 +70,20 @@ internal sealed class SiloCluster(StorageLocation? storage = null, string? certi
         await _client.StartAsync(timeout).WaitAsync(timeout);
     }
 
+    /// <summary>Returns a new counter on the given silo. Creates counters until one is placed there.</summary>
+    public async Task<ICounterGrain> CreateCounterOn(string silo)
+    {
+        var created = await Eventually(
+            async () =>
+            {
+                var counter = Grains.GetGrain<ICounterGrain>($"counter/{Guid.NewGuid():N}");
+                return (Counter: counter, Silo: await counter.SiloName());
+            },
+            candidate => candidate.Silo == silo
+        );
+        return created.Counter;
+    }
+
     /// <summary>Repeats a call until it returns the expected answer. Calls to a silo that just died may fail.</summary>
     public static async Task<T> Eventually<T>(Func<Task<T>> ask, Func<T, bool> wanted)
     {

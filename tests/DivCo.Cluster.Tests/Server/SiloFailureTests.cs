@@ -13,27 +13,12 @@ public sealed class SiloFailureTests
         await using var cluster = new SiloCluster();
         var silos = await cluster.Start("a", "b");
         await cluster.Connect();
-        var counters = Enumerable
-            .Range(0, 20)
-            .Select(i => cluster.Grains.GetGrain<ICounterGrain>($"counter/{i}"))
-            .ToList();
-        var onA = new List<ICounterGrain>();
-        foreach (var counter in counters)
-        {
-            Assert.Equal(1, await counter.Increment());
-            if (await counter.SiloName() == "a")
-            {
-                onA.Add(counter);
-            }
-        }
+        var counter = await cluster.CreateCounterOn("a");
+        Assert.Equal(1, await counter.Increment());
 
-        Assert.NotEmpty(onA);
         await silos[0].Kill();
-        foreach (var counter in onA)
-        {
-            Assert.Equal("b", await Eventually(counter.SiloName, _ => true));
-            Assert.Equal(2, await counter.Increment());
-        }
+        Assert.Equal("b", await Eventually(counter.SiloName, _ => true));
+        Assert.Equal(2, await counter.Increment());
     }
 
     [Fact]

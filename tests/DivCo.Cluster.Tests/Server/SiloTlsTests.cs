@@ -14,20 +14,14 @@ public sealed class SiloTlsTests
         await using var cluster = new SiloCluster(certificates: certificates.Write(folder));
         var silos = await cluster.Start("a", "b");
         await cluster.Connect();
-        var names = await Task.WhenAll(
-            Enumerable
-                .Range(0, 20)
-                .Select(async i =>
-                {
-                    var counter = cluster.Grains.GetGrain<ICounterGrain>($"counter/{i}");
-                    Assert.Equal(1, await counter.Increment());
-                    return await counter.SiloName();
-                })
-        );
-        Assert.Equal(["a", "b"], names.Distinct().Order());
+        var onA = await cluster.CreateCounterOn("a");
+        var onB = await cluster.CreateCounterOn("b");
+        Assert.Equal(1, await onA.Increment());
+        Assert.Equal(1, await onB.Increment());
 
         await silos[0].Kill();
-        Assert.Equal(2, await Eventually(cluster.Grains.GetGrain<ICounterGrain>("counter/0").Increment, _ => true));
+        Assert.Equal("b", await Eventually(onA.SiloName, _ => true));
+        Assert.Equal(2, await onA.Increment());
     }
 
     [Fact]
