@@ -150,20 +150,21 @@ internal sealed class MemberLiveness(
                 );
             }
 
-            var known = membership.CurrentSnapshot.Members.Values;
-            if (
-                known.All(member =>
-                    member.Status == SiloStatus.Dead
-                    || member.SiloAddress.Equals(local.SiloAddress)
-                    || locks.MayBeAlive(member.Name, member.SiloAddress)
-                )
-            )
+            var isAnyDead = membership.CurrentSnapshot.Members.Values.Any(member =>
+                member.Status != SiloStatus.Dead
+                && !member.SiloAddress.Equals(local.SiloAddress)
+                && !locks.MayBeAlive(member.Name, member.SiloAddress)
+            );
+            if (isAnyDead)
             {
-                return;
+                await MarkDeadMembers();
             }
 
-            await MarkDeadMembers();
-            await membership.Refresh(cancellationToken: _stop.Token);
+            // The first silo that notices a death marks it in the table and deletes the lock file. The others only see a missing file.
+            if (isAnyDead || locks.AreMissing)
+            {
+                await membership.Refresh(cancellationToken: _stop.Token);
+            }
         }
         catch (Exception reason) when (reason is IOException or UnauthorizedAccessException or OrleansException)
         {
