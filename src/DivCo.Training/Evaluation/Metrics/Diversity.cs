@@ -1,3 +1,4 @@
+using System.Runtime.Intrinsics;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -139,6 +140,34 @@ internal static class PixelDistance
         return Math.Sqrt(sum / one.Length);
     }
 
+    /// <summary>
+    /// Returns the <see cref="RootMeanSquare"/> distance from one image to each of the others. It's faster than separate calls, because it
+    /// compares with four images at once. Each sum is still accumulated in pixel order, so the bits are the same.
+    /// </summary>
+    /// <exception cref="ArgumentException">The images differ in size or are empty.</exception>
+    public static double[] RootMeanSquares(ReadOnlySpan<float> one, ReadOnlySpan<float[]> others)
+    {
+        foreach (var other in others)
+        {
+            Check(one, other);
+        }
+
+        var distances = new double[others.Length];
+        var done = 0;
+        for (; done + 4 <= others.Length; done += 4)
+        {
+            var sums = SumSquares(one, others[done], others[done + 1], others[done + 2], others[done + 3]);
+            Vector256.Sqrt(sums / one.Length).CopyTo(distances, done);
+        }
+
+        for (; done < others.Length; done++)
+        {
+            distances[done] = RootMeanSquare(one, others[done]);
+        }
+
+        return distances;
+    }
+
     /// <summary>Returns the L1 distance, mean(|one - other|). The sum is accumulated in float64 and in pixel order.</summary>
     /// <exception cref="ArgumentException">The images differ in size or are empty.</exception>
     public static double MeanAbsolute(ReadOnlySpan<float> one, ReadOnlySpan<float> other)
@@ -151,6 +180,19 @@ internal static class PixelDistance
         }
 
         return sum / one.Length;
+    }
+
+    private static Vector256<double> SumSquares(ReadOnlySpan<float> one, float[] a, float[] b, float[] c, float[] d)
+    {
+        var sums = Vector256<double>.Zero;
+        for (var i = 0; i < one.Length; i++)
+        {
+            var pixel = Vector256.WidenLower(Vector256.Create(one[i]));
+            var difference = pixel - Vector256.WidenLower(Vector128.Create(a[i], b[i], c[i], d[i]).ToVector256Unsafe());
+            sums += difference * difference;
+        }
+
+        return sums;
     }
 
     private static void Check(ReadOnlySpan<float> one, ReadOnlySpan<float> other)

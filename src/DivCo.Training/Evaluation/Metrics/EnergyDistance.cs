@@ -171,9 +171,9 @@ internal sealed class EnergyDistance
         var (sum, pairs) = (0.0, 0);
         for (var one = 1; one < images.Length; one++)
         {
-            for (var other = 0; other < one; other++)
+            foreach (var distance in PixelDistance.RootMeanSquares(images[one], images.AsSpan(0, one)))
             {
-                sum += PixelDistance.RootMeanSquare(images[one], images[other]);
+                sum += distance;
                 pairs++;
             }
         }
@@ -200,9 +200,9 @@ internal sealed class EnergyDistance
             ];
             for (var i = 0; i < own.Length; i++)
             {
-                foreach (var real in Real)
+                foreach (var distance in PixelDistance.RootMeanSquares(samples[own[i]], Real))
                 {
-                    toReal += PixelDistance.RootMeanSquare(samples[own[i]], real);
+                    toReal += distance;
                 }
 
                 for (var j = 0; j < i; j++)
