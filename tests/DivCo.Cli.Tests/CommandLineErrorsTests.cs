@@ -34,6 +34,10 @@ public sealed class CommandLineErrorsTests : IDisposable
         "run x.yaml --metric fid",
         "divco run has no option --metric; set it in the sweep file; 'divco explain metric' lists its fields"
     )]
+    [InlineData(
+        "run x.yaml --data cifar-10",
+        "divco run has no option --data; set trial.dataset.name in the sweep file: trial: {dataset: {name: cifar-10}}"
+    )]
     [InlineData("run x.yaml --device cpu", "divco run has no option --device; did you mean --devices?")]
     [InlineData("run x.yaml --gpus 0", "divco run has no option --gpus; did you mean --devices?")]
     [InlineData("run --preview x.yaml", "divco run has no option --preview, but 'divco validate' has it")]
