@@ -16,13 +16,10 @@ def write(folder):
     """Writes the first images of each class to folder/train/CLASS and folder/test/CLASS. Does nothing if the folder exists."""
     if folder.exists():
         return
-    source = pathlib.Path(os.environ.get("DIVCO_DATA", "/usr/share/datasets")) / "fashion-mnist"
-    if not source.is_dir():
-        sys.exit(f"there is no folder {source}; to get Fashion-MNIST, run: . deploy/local/data")
     unfinished = folder.with_suffix(".unfinished")
     for split, (prefix, wanted) in SPLITS.items():
-        labels = gzip.decompress((source / f"{prefix}-labels-idx1-ubyte.gz").read_bytes())[8:]
-        pixels = gzip.decompress((source / f"{prefix}-images-idx3-ubyte.gz").read_bytes())[16:]
+        labels = read(f"{prefix}-labels-idx1-ubyte")[8:]
+        pixels = read(f"{prefix}-images-idx3-ubyte")[16:]
         counts = collections.Counter()
         for i, label in enumerate(labels):
             counts[label] += 1
@@ -31,6 +28,17 @@ def write(folder):
                 file.parent.mkdir(parents=True, exist_ok=True)
                 file.write_bytes(png(pixels[i * SIZE * SIZE:(i + 1) * SIZE * SIZE]))
     unfinished.rename(folder)
+
+
+def read(name):
+    """Returns the content of a file of Fashion-MNIST. Looks in the same places as divco."""
+    data = pathlib.Path(os.environ.get("DIVCO_DATA") or "/usr/share/datasets")
+    for folder in (data / "fashion-mnist", data):
+        if (folder / name).exists():
+            return (folder / name).read_bytes()
+        if (folder / f"{name}.gz").exists():
+            return gzip.decompress((folder / f"{name}.gz").read_bytes())
+    sys.exit(f"there is no {name}.gz in {data / 'fashion-mnist'}; install Debian's package dataset-fashion-mnist, or set DIVCO_DATA to a folder that contains fashion-mnist")
 
 
 def png(pixels):
