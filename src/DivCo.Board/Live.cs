@@ -25,7 +25,7 @@ internal static class Live
     /// <summary>
     /// Time limit for the last update of an open page when the server shuts down. The update can take long, because the machine may still be training.
     /// </summary>
-    private static readonly TimeSpan _lastPollTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _shutdownPollTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>Event that makes the browser reload the page, because the user was logged out or the page's table needs a new column.</summary>
     public static SseItem<string> Reload { get; } = new("", "left");
@@ -94,7 +94,7 @@ internal static class Live
     {
         try
         {
-            return (await Poll(call, poll).WaitAsync(_lastPollTimeout)).Where(item => item.EventType != "trouble");
+            return (await Poll(call, poll).WaitAsync(_shutdownPollTimeout)).Where(item => item.EventType != "trouble");
         }
         catch (TimeoutException)
         {

@@ -21,7 +21,7 @@ internal static class SweepEndpoints
             {
                 Sweep = sweep,
                 Best = best,
-                Troubled = await cluster.FindProblemTrials(sweep, best),
+                ProblemTrials = await cluster.FindProblemTrials(sweep, best),
                 Routes.Now,
                 MayAct = await cluster.MayChange(sweep),
             }
@@ -60,7 +60,7 @@ internal static class SweepEndpoints
                 {
                     Sweep = sweep,
                     Best = best,
-                    Troubled = problemTrials,
+                    ProblemTrials = problemTrials,
                     Routes.Now,
                     MayAct = mayAct,
                 }

@@ -25,7 +25,7 @@ public sealed class FolderOrderTests
     [InlineData("DivCo.Cluster")]
     [InlineData("DivCo.Board")]
     [InlineData("DivCo.Cli")]
-    public void A_room_uses_only_rooms_below_it(string project)
+    public void A_folder_uses_only_folders_below_it(string project)
     {
         var faults =
             from type in ProductAssemblies.Compiled.Types
@@ -62,7 +62,7 @@ public sealed class FolderOrderTests
         return line >= 0
             ? line
             : throw new InvalidOperationException(
-                $"{project} has a room '{folder}' that isn't in {nameof(FolderOrderTests)}; add it there"
+                $"{project} has a folder '{folder}' that isn't in {nameof(FolderOrderTests)}; add it there"
             );
     }
 

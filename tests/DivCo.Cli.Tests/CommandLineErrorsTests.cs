@@ -38,6 +38,7 @@ public sealed class CommandLineErrorsTests : IDisposable
         "run x.yaml --data cifar-10",
         "divco run has no option --data; set trial.dataset.name in the sweep file: trial: {dataset: {name: cifar-10}}"
     )]
+    [InlineData("run x.yaml --seed 3", "divco run has no option --seed; set seed in the sweep file: seed: 3")]
     [InlineData("run x.yaml --device cpu", "divco run has no option --device; did you mean --devices?")]
     [InlineData("run x.yaml --gpus 0", "divco run has no option --gpus; did you mean --devices?")]
     [InlineData("run --preview x.yaml", "divco run has no option --preview, but 'divco validate' has it")]

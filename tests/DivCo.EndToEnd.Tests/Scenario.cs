@@ -10,9 +10,9 @@ namespace DivCo.EndToEnd.Tests;
 /// var north = await scenario.Server("north", devices: 1);
 /// var south = await scenario.Server("south", devices: 1);
 /// var sweep = await scenario.Submit(spec);
-/// await sweep.Reaches(step: 20);
+/// await sweep.WaitForStep(step: 20);
 /// await north.Kill();
-/// await sweep.Succeeds();
+/// await sweep.WaitForSuccess();
 /// </code>
 /// </summary>
 internal sealed class Scenario : IAsyncDisposable

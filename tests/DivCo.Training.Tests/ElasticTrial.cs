@@ -19,7 +19,7 @@ internal sealed class ElasticTrial : IDisposable
         _config = config;
         Folder = new TrainingFolder { Data = data ?? TestTrials.Modes };
         Replicas = [.. Enumerable.Range(0, Devices).Select(_ => Folder.Replica(config))];
-        Hashes = Undisturbed(config, Folder.Data);
+        Hashes = GetBaselineHashes(config, Folder.Data);
     }
 
     public TrainingFolder Folder { get; }
@@ -110,7 +110,7 @@ internal sealed class ElasticTrial : IDisposable
     }
 
     /// <summary>Trains undisturbed on one worker, and returns the state hash before each update and at the end.</summary>
-    private static Dictionary<long, string> Undisturbed(TrainingConfig config, Dataset data)
+    private static Dictionary<long, string> GetBaselineHashes(TrainingConfig config, Dataset data)
     {
         var hashes = new ConcurrentDictionary<long, string>();
         using var folder = new TrainingFolder { Data = data };

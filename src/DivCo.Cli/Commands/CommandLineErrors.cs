@@ -123,7 +123,8 @@ internal static class CommandLineErrors
         }
 
         var found = FieldCommands.Find(plain);
-        var field = SweepFields.FindByOtherName(plain)?.Path ?? (found is [var only] ? only.Path : null);
+        var exact = found.FirstOrDefault(one => one.Path == plain);
+        var field = (exact ?? SweepFields.FindByOtherName(plain))?.Path ?? (found is [var only] ? only.Path : null);
         if (field is null)
         {
             return found.Count > 0 ? $"set it in the sweep file; 'divco explain {plain}' lists its fields" : null;

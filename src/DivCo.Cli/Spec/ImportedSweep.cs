@@ -16,7 +16,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
         Early = "early_terminate";
     private const int FewReports = 100;
 
-    private readonly List<ImportedField> _carried = [];
+    private readonly List<ImportedField> _imported = [];
     private readonly List<(string Group, string Line)> _left = [];
     private readonly Dictionary<string, string> _notes = [];
     private readonly SweepSpec _spec = new() { Name = "imported", Limits = new Limits() };
@@ -267,7 +267,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
 
         while (FindRefused(spec) is ({ } refused, { } reason))
         {
-            _carried.Remove(refused);
+            _imported.Remove(refused);
             AddComment("parameters", $"{refused.Name}: {refused.Written}", reason);
             spec = Compose();
         }
@@ -281,7 +281,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
     /// </summary>
     private void WriteShards(SweepSpec spec, bool hasGpus)
     {
-        if (_carried.Exists(one => one.Path == "shards.data"))
+        if (_imported.Exists(one => one.Path == "shards.data"))
         {
             return;
         }
@@ -297,7 +297,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
     {
         foreach (var violation in SweepSpecRules.Check(spec))
         {
-            if (_carried.Find(one => IsOf(violation.Field, one.Path)) is { } refused)
+            if (_imported.Find(one => IsOf(violation.Field, one.Path)) is { } refused)
             {
                 return (refused, violation.Description);
             }
@@ -357,7 +357,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
     {
         var spec = _spec.Clone();
         spec.Limits = spec.Limits.Equals(new Limits()) ? null : spec.Limits;
-        var isFixed = _carried.ToLookup(one => one.Parameter.Values.Count == 1);
+        var isFixed = _imported.ToLookup(one => one.Parameter.Values.Count == 1);
         spec.Trial = ParameterPath.With(
             new TrialSpec(),
             isFixed[true].Select(one => KeyValuePair.Create(one.Path, one.Parameter.Values[0]))
@@ -372,7 +372,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
             spec.Parameters[one.Path] = one.Parameter;
         }
 
-        foreach (var one in _carried.Where(one => ForeignNames.IsEpochs(one.Name)))
+        foreach (var one in _imported.Where(one => ForeignNames.IsEpochs(one.Name)))
         {
             var (place, size) = EpochsAsSteps.Apply(spec, one.Path, one.Parameter);
             _notes[place] = $"{one.Name}: {one.Written}, {size}";
@@ -390,7 +390,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
     private string? Locate(string name, YamlTree written)
     {
         var path = FindPath(name);
-        if (path is null || _carried.Exists(one => one.Path == path))
+        if (path is null || _imported.Exists(one => one.Path == path))
         {
             AddComment(
                 "parameters",
@@ -425,7 +425,7 @@ internal sealed class ImportedSweep(IReadOnlyDictionary<string, string> names)
 
     private void ImportField(string name, YamlTree written, string path, ParameterSpec parameter, string? note)
     {
-        _carried.Add(new(name, ImportedFile.FormatInline(written), path, parameter));
+        _imported.Add(new(name, ImportedFile.FormatInline(written), path, parameter));
         if (
             Join(
                 $".{path}".EndsWith($".{ForeignNames.Normalize(name)}", StringComparison.Ordinal) ? null : name,

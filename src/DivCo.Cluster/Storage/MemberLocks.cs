@@ -15,7 +15,7 @@ internal sealed class MemberLocks(IOptions<FolderOptions> options, TimeProvider 
     private const int WouldBlock = 11; // errno EAGAIN: another process holds the lock.
 
     /// <summary>Time within which a live silo recreates a deleted lock file.</summary>
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _restoreTimeout = TimeSpan.FromSeconds(3);
 
     private readonly string _folder = Path.Combine(Path.GetFullPath(options.Value.Path), "members");
     private readonly ConcurrentDictionary<string, long> _missing = [];
@@ -129,7 +129,7 @@ internal sealed class MemberLocks(IOptions<FolderOptions> options, TimeProvider 
             FileOptions.DeleteOnClose
         );
 
-    private bool IsYoung(long since) => time.GetElapsedTime(since) < _timeout;
+    private bool IsYoung(long since) => time.GetElapsedTime(since) < _restoreTimeout;
 
     private string PathOf(string name) => Path.Combine(_folder, $"{RecordKey.ToFileName(name)}.name");
 

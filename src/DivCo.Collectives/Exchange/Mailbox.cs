@@ -17,7 +17,7 @@ internal sealed class Mailbox : IDisposable
     private readonly Peer[] _peers;
     private ExchangeTimeouts _timeouts = ExchangeTimeouts.Default;
     private CancellationToken _abort;
-    private CancellationTokenRegistration _wakeOnAbort;
+    private CancellationTokenRegistration _notifyOnAbort;
     private long _joined;
 
     public Mailbox(Quorum quorum, int rank)
@@ -54,7 +54,7 @@ internal sealed class Mailbox : IDisposable
             State = MailboxState.Open;
         }
 
-        _wakeOnAbort = abort.Register(NotifyWaiters);
+        _notifyOnAbort = abort.Register(NotifyWaiters);
     }
 
     /// <summary>Registers a peer's stream. Returns false if the peer already has one.</summary>
@@ -197,7 +197,7 @@ internal sealed class Mailbox : IDisposable
 
         // Don't dispose the cancellation source: streams still use its token. The source has no timer, so it holds no resources.
         _closed.Cancel();
-        _wakeOnAbort.Dispose();
+        _notifyOnAbort.Dispose();
     }
 
     private static long SizeOf(PeerMessage message) => MessageOverhead + (message.Payload?.Length ?? 0);

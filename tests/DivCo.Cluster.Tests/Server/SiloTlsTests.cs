@@ -60,7 +60,7 @@ public sealed class SiloTlsTests
         using var foreign = new TemporaryFolder();
         await using var cluster = new SiloCluster(certificates: certificates.Write(folder));
         var silos = await cluster.Start("a");
-        using var stranger = cluster.Stranger(strangers.Write(foreign));
+        using var stranger = cluster.StartOutsider(strangers.Write(foreign));
 
         Assert.NotEqual(0, await stranger.WaitForExit());
         Assert.Contains("No TLS with", silos[0].Errors, StringComparison.Ordinal);

@@ -42,7 +42,7 @@ public sealed class VersionCheckTests
     {
         await using var cluster = new SiloCluster(storage);
         var silos = await cluster.Start("a", "b");
-        using (var stranger = cluster.Stranger(identity: null, "2.0.0"))
+        using (var stranger = cluster.StartOutsider(identity: null, "2.0.0"))
         {
             Assert.NotEqual(0, await stranger.WaitForExit());
             Assert.Contains(
@@ -58,7 +58,7 @@ public sealed class VersionCheckTests
             Assert.Equal(0, await silo.WaitForExit());
         }
 
-        using var next = cluster.Stranger(identity: null, "2.0.0");
+        using var next = cluster.StartOutsider(identity: null, "2.0.0");
         Assert.Equal("ready", await next.ReadLine());
     }
 }

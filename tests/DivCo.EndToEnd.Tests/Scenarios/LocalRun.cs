@@ -31,10 +31,10 @@ internal sealed class LocalRun
             "--output",
             "json"
         );
-        Whereabouts = new(id, () => _servers.ToDictionary(server => server, Log));
+        Placements = new(id, () => _servers.ToDictionary(server => server, Log));
     }
 
-    public PlacementFinder Whereabouts { get; }
+    public PlacementFinder Placements { get; }
 
     public bool HasEnded => _command.HasExited;
 

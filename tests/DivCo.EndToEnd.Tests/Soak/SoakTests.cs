@@ -51,7 +51,7 @@ public sealed class SoakTests
             while (
                 soakRun.Count < Math.Min(left, MaxKills)
                 && await soakRun.ChooseVictim(servers =>
-                    run.Whereabouts.Coordinator is { } it && servers.Contains(it) ? Living(run, it) : null
+                    run.Placements.Coordinator is { } it && servers.Contains(it) ? Living(run, it) : null
                 )
                     is { } victim
             )
@@ -183,7 +183,7 @@ public sealed class SoakTests
     }
 
     private static SoakRun Begin(string kind, int number, Scenario scenario, LocalRun run) =>
-        new(kind, number, new LossReports(scenario.Results, Id), run.Whereabouts, () => run.LastWords);
+        new(kind, number, new LossReports(scenario.Results, Id), run.Placements, () => run.LastWords);
 
     /// <summary>Returns the server if it's running. Null while it restarts.</summary>
     private static string? Living(LocalRun run, string server) => run.ProcessOf(server) is null ? null : server;
