@@ -37,7 +37,7 @@ internal static class CommandLineErrors
 
     private static readonly Argument[] _sweepFiles = [Arguments.File, InitCommand.Folder, ExtendCommand.File];
 
-    /// <summary>Returns the errors of a command line, and a last line that names the command for help. Empty if the command line is valid.</summary>
+    /// <summary>Returns the errors of a command line, followed by a line that says how to get help. Empty if the command line is valid.</summary>
     public static IReadOnlyList<string> Find(ParseResult parsed) =>
         FindErrors(parsed) is { Count: > 0 } errors ? [.. errors, $"see '{NameOf(parsed.CommandResult)} --help'"] : [];
 

@@ -156,7 +156,7 @@ internal sealed class DevicePoolGrain(
         {
             await state.Write(next, DeactivateOnIdle);
             log.LogError(
-                "{Device} is in quarantine: {Trial}: {Evidence}",
+                "{Device} is in quarantine, because it failed an audit in {Trial}: {Evidence}",
                 quarantine.DeviceId,
                 quarantine.TrialId,
                 quarantine.Evidence

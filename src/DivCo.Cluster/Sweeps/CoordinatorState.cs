@@ -209,7 +209,7 @@ public sealed record TrialRecord
 
     /// <summary>
     /// First quorum epoch of this record (a number that increases with each new set of workers).
-    /// Checkpoints with a lower epoch are older than the record, and are never deleted.
+    /// Checkpoints with a lower quorum epoch are older than the record, and are never deleted.
     /// </summary>
     [Id(20)]
     public uint FirstEpoch { get; init; }

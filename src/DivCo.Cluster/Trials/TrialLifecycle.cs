@@ -100,7 +100,7 @@ internal static class TrialLifecycle
     /// <summary>
     /// Returns true if the trial accepts losses and checkpoints that a worker reports for this quorum epoch. It accepts them
     /// even after it has lost its devices: the worker may continue with the trial's next lease, and won't report them again.
-    /// Until a run has its first quorum, nothing is accepted, because late reports of the previous run have the same epoch.
+    /// Until a run has its first quorum, nothing is accepted, because late reports of the previous run have the same quorum epoch.
     /// </summary>
     public static bool AcceptsReports(TrialState state, uint epoch) =>
         epoch == state.Quorum.Epoch && state.Quorum.Phase != QuorumPhase.Idle && !state.Phase.HasEnded();

@@ -46,7 +46,7 @@ public sealed record TrialState
 
     /// <summary>
     /// First quorum epoch of this record (a number that increases with each new set of workers). Checkpoints
-    /// with a lower epoch are older than the record. The trial may use them, but they're never deleted.
+    /// with a lower quorum epoch are older than the record. The trial may use them, but they're never deleted.
     /// </summary>
     [Id(12)]
     public uint FirstEpoch { get; init; }

@@ -85,7 +85,7 @@ public sealed class PeerLostException : Exception
 
 internal enum MailboxState
 {
-    /// <summary>The rank hasn't joined yet. Ranks of the same process may already post messages.</summary>
+    /// <summary>The rank hasn't joined yet. Its mailbox already accepts messages from other ranks in this process.</summary>
     Awaited,
 
     Open,

@@ -66,7 +66,7 @@ internal sealed class PeerMessage(Payload? payload = null)
     /// <summary>Size in bytes of the data in <see cref="Block"/>.</summary>
     public int BlockBytes { get; init; }
 
-    /// <summary>Location of the sender's shared memory. Set only in Hello messages. The process is 0 if the sender has no shared memory.</summary>
+    /// <summary>Location of the sender's shared memory. Set only in Hello messages. The process id is 0 if the sender has no shared memory.</summary>
     public (int Process, int File, ulong Nonce) Memory { get; init; }
 
     /// <summary>Set only in Hello messages.</summary>

@@ -236,7 +236,7 @@ public static class SweepFields
         new(
             "warm_start.sweep",
             new FieldRule.Text("^[a-z0-9-]{1,63}$", $"the id of a sweep: {SweepId.Allowed}"),
-            "Id of an earlier sweep to learn from. Its results count if they are comparable; otherwise its five best settings are tried first."
+            "Id of an earlier sweep to learn from. If its results are comparable with those of this sweep, the search uses them. Otherwise, this sweep begins with the settings of the five best earlier trials."
         )
         {
             Default = new("none: the search starts from scratch"),

@@ -107,7 +107,7 @@ internal static unsafe partial class OneDnnCaches
     private static bool IsFilled(ReadOnlySpan<uint> words, int count) =>
         !words[..count].Contains(0u) && !words[count..].ContainsAnyExcept(0u);
 
-    /// <summary>Searches the writable memory of libtorch_cpu.so. Called for each library of the process.</summary>
+    /// <summary>Searches the writable memory of libtorch_cpu.so. This callback runs once for each loaded library.</summary>
     /// <returns>0, to continue with the next library.</returns>
     [UnmanagedCallersOnly]
     private static int SearchLibrary(Library* library, nuint size, Search* search)

@@ -53,7 +53,7 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     /// <summary>Applies random augmentations to images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
     /// <param name="drawn">The result of <see cref="Draw"/>, on the device of the images.</param>
-    /// <param name="spread">Repeats the values of each sample for all images of that sample: [samples, ...] to [rows, ...].</param>
+    /// <param name="spread">Copies random values to all images that belong to the same sample of the batch: [samples, ...] to [rows, ...].</param>
     public static Tensor Apply(Tensor images, Tensor[] drawn, Func<Tensor, Tensor> spread)
     {
         var changes = Array.ConvertAll(drawn, tensor => spread(tensor));

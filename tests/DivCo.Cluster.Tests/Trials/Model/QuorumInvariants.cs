@@ -19,7 +19,7 @@ internal static class QuorumInvariants
         var holds = worker.Holds!.Value;
         var commit = worker.Participant.Commit!;
 
-        // 0. An epoch has no member that an earlier audit outvoted, as far as the trial's record or any member knows.
+        // 0. A quorum has no member that an earlier audit outvoted, as far as the trial's record or any member knows.
         var outvoted = state
             .Workers.Where(member => (members & (1 << member.Index)) != 0)
             .Aggregate(state.EverOutvoted, (all, member) => all | member.Heard);
@@ -37,7 +37,7 @@ internal static class QuorumInvariants
             return;
         }
 
-        // 2. All members of an epoch start from the same state, and agree on who the members are.
+        // 2. All members of a quorum start from the same state, and agree on who the members are.
         var started = epoch < state.Started.Length ? state.Started[epoch] : null;
         if (started is { } first)
         {
@@ -51,7 +51,7 @@ internal static class QuorumInvariants
             return;
         }
 
-        // 3. No member has a newer state than the one from which the epoch starts. So every update that a surviving member has committed is kept.
+        // 3. No member has a newer state than the one from which the quorum starts. So every update that a surviving member has committed is kept.
         foreach (var member in state.Workers)
         {
             if (
@@ -72,8 +72,8 @@ internal static class QuorumInvariants
                 $"{who} with {History.Sha256(holds)}, which does not continue the durable checkpoint {History.Sha256(state.Durable)}";
         }
 
-        // 5. If two epochs train at the same time, the updates of only one of them are kept. So in every
-        // history, the updates of an epoch directly follow the state from which that epoch started.
+        // 5. If the workers of two quorums train at the same time, only one quorum's updates are kept. So in every
+        // history, the updates of a quorum directly follow the state from which that quorum started.
         if (options.BitsDependOnEpoch && !IsOneLine(state, holds))
         {
             state.Violation ??=
