@@ -10,13 +10,13 @@ public sealed class RedisAbsenceTests
 {
     [Fact]
     [Trait("speed", "long")]
-    public Task Trainings_go_on_decisions_wait_and_nothing_is_lost() => Away(TimeSpan.FromSeconds(8), steps: 300);
+    public Task Trainings_go_on_decisions_wait_and_nothing_is_lost() => Away(TimeSpan.FromSeconds(8));
 
     [Fact]
     [Trait("speed", "long")]
-    public Task Nothing_is_lost_within_a_minute_either() => Away(TimeSpan.FromMinutes(1), steps: 2500);
+    public Task Nothing_is_lost_within_a_minute_either() => Away(TimeSpan.FromMinutes(1));
 
-    private static async Task Away(TimeSpan absence, int steps)
+    private static async Task Away(TimeSpan absence)
     {
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
@@ -60,8 +60,9 @@ public sealed class RedisAbsenceTests
             options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. records]
         );
         var south = await scenario.Server("south", options: ["--role", "silo", "--tls", tls, .. records]);
-        var spec = new BaselineRun(Specs.Tiny(steps: steps, every: 50));
-        var sweep = await scenario.Submit(spec.Spec, "--id", "away");
+
+        // The trial must outlast the outage on any machine, so it trains until the test stops it.
+        var sweep = await scenario.Submit(Specs.Tiny(steps: 1_000_000, every: 50), "--id", "away");
         var before = (await sweep.WaitForStep(step: 10)).Status.Trials[0].Step;
 
         await redis.Kill();
@@ -80,7 +81,10 @@ public sealed class RedisAbsenceTests
         );
         Assert.True(during.Step > before, $"{during}");
 
-        Assert.Equal(await spec.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
+        await sweep.WaitForCheckpoint(step: during.Step + 1);
+        var stopped = await sweep.Stop();
+        var baseline = new BaselineRun(Specs.Tiny(steps: stopped.Status.Trials[0].Checkpoint.Step, every: 50));
+        Assert.Equal(await baseline.Hashes(), Hashes.From(stopped));
         (await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny()), "--id", "waits")).MustSucceed();
         await scenario.Sweep("waits").WaitForSuccess();
         Assert.All((Server[])[north, south], server => Assert.False(server.Process.HasExited, $"{server.Process}"));
