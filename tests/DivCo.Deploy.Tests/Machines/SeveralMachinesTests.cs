@@ -48,7 +48,8 @@ public sealed partial class SeveralMachinesTests : IDisposable
                 redis=
             fi
             [ "$1" != stop ] || return 0
-            redis-server etc/redis/redis.conf >redis.log 2>&1 &
+            : >redis.log   # a background job would empty the log too late, and grep could find the line of the previous server
+            redis-server etc/redis/redis.conf >>redis.log 2>&1 &
             redis=$!
             until grep -q 'Ready to accept connections' redis.log; do
                 kill -0 $redis || { cat redis.log; exit 1; }
