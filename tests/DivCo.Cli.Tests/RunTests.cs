@@ -168,7 +168,8 @@ public sealed class RunTests : IAsyncLifetime
     {
         var divco = Path.Combine(RecipeTests.Repository(), "artifacts", "divco", "divco");
         Assert.SkipUnless(File.Exists(divco), $"{divco} is not built");
-        var command = $"{divco} run {_folder}/sweep.yaml --id mine --results {Results} --server-path {_folder}/server";
+        var command =
+            $"'{divco}' run {_folder}/sweep.yaml --id mine --results {Results} --server-path {_folder}/server";
 
         // If a shell runs the tests in the background, they ignore interrupts. divco would inherit that, so reset it.
         var terminal = $"stty rows 40 cols 400; exec env --default-signal=INT {command}";
