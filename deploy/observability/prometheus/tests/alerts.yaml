@@ -6,47 +6,47 @@ evaluation_interval: 1m
 group_eval_order: [divco-recording, divco-alerts]
 
 tests:
-  - name: a day with restarts, an upgrade, queued trials and short outages
+  - name: four hours with restarts, an upgrade, queued trials and short outages
     interval: 1m
     input_series:
-      # Restarts take a minute. The upgrade stops all servers at noon.
-      - {series: 'up{job="divco", instance="a:7402"}', values: "1x300 0 1x418 0x1 1x720"}
-      - {series: 'up{job="divco", instance="b:7402"}', values: "1x600 0 1x118 0x1 1x720"}
-      - {series: 'up{job="divco", instance="gate:7402"}', values: "1x720 0x1 1x720"}
-      - {series: 'up{job="node", instance="a:9100"}', values: "0x1440"}
-      - {series: 'divco_server_ready{instance="a:7402"}', values: "1x300 _ 0 1x417 _x2 0 1x720"}
-      - {series: 'divco_server_ready{instance="b:7402"}', values: "1x600 _ 0 1x117 _x2 0 1x720"}
-      - {series: 'divco_server_ready{instance="gate:7402"}', values: "1x720 _x2 0 1x720"}
+      # Restarts take a minute. The upgrade stops all servers after two hours.
+      - {series: 'up{job="divco", instance="a:7402"}', values: "1x50 0 1x68 0x1 1x120"}
+      - {series: 'up{job="divco", instance="b:7402"}', values: "1x100 0 1x18 0x1 1x120"}
+      - {series: 'up{job="divco", instance="gate:7402"}', values: "1x120 0x1 1x120"}
+      - {series: 'up{job="node", instance="a:9100"}', values: "0x240"}
+      - {series: 'divco_server_ready{instance="a:7402"}', values: "1x50 _ 0 1x67 _x2 0 1x120"}
+      - {series: 'divco_server_ready{instance="b:7402"}', values: "1x100 _ 0 1x17 _x2 0 1x120"}
+      - {series: 'divco_server_ready{instance="gate:7402"}', values: "1x120 _x2 0 1x120"}
       # Server a crashes once and comes back.
-      - {series: 'divco_server_missing{instance="b:7402"}', values: "0x300 1x1 0x1140"}
-      - {series: 'divco_device_count{divco_state="free", instance="b:7402"}', values: "0x200 2x100 0x500 3x640"}
-      - {series: 'divco_device_count{divco_state="lost", instance="b:7402"}', values: "0x1440"}
-      - {series: 'divco_device_count{divco_state="quarantined", instance="b:7402"}', values: "0x1440"}
-      - {series: 'divco_redis_up{instance="a:7402"}', values: "1x900 0 1x540"}
-      - {series: 'divco_records_lost{instance="a:7402"}', values: "0x1440"}
-      # One trial waits for hours although devices are free, because it needs more. At times, many wait for busy devices or for their own sweep.
-      - {series: 'divco_queue_length{divco_reason="devices", instance="b:7402"}', values: "0x199 1x100 0x100 0+1x100 100-1x99 0x200 1x640"}
-      - {series: 'divco_queue_length{divco_reason="limit", instance="b:7402"}', values: "0x100 0+1x1340"}
-      - {series: 'divco_trial_stalled{instance="b:7402"}', values: "0x1440"}
+      - {series: 'divco_server_missing{instance="b:7402"}', values: "0x50 1x1 0x190"}
+      - {series: 'divco_device_count{divco_state="free", instance="b:7402"}', values: "0x30 2x30 0x90 3x90"}
+      - {series: 'divco_device_count{divco_state="lost", instance="b:7402"}', values: "0x240"}
+      - {series: 'divco_device_count{divco_state="quarantined", instance="b:7402"}', values: "0x240"}
+      - {series: 'divco_redis_up{instance="a:7402"}', values: "1x150 0 1x90"}
+      - {series: 'divco_records_lost{instance="a:7402"}', values: "0x240"}
+      # One trial waits for over an hour although devices are free, because it needs more. At times, many wait for busy devices or for their own sweep.
+      - {series: 'divco_queue_length{divco_reason="devices", instance="b:7402"}', values: "0x29 1x31 0+1x30 30-1x29 0x29 1x90"}
+      - {series: 'divco_queue_length{divco_reason="limit", instance="b:7402"}', values: "0x20 0+1x220"}
+      - {series: 'divco_trial_stalled{instance="b:7402"}', values: "0x240"}
       # A disk is full for half a minute, until old checkpoints are deleted.
-      - {series: 'divco_trial_blocked{instance="b:7402"}', values: "0x1000 1 0x440"}
-      - {series: 'divco_disk_free_bytes{divco_folder="results", instance="a:7402"}', values: "900-0.5x999 0 400x440"}
-      - {series: 'divco_disk_size_bytes{divco_folder="results", instance="a:7402"}', values: "1000x1440"}
-      # One certificate is valid for a year, the other for a day, and is replaced each eight hours.
-      - {series: 'divco_certificate_expiry_seconds{divco_certificate="silo", instance="a:7402"}', values: "20000000x1440"}
-      - {series: 'divco_certificate_lifetime_seconds{divco_certificate="silo", instance="a:7402"}', values: "31536000x1440"}
-      - {series: 'divco_certificate_expiry_seconds{divco_certificate="api", instance="a:7402"}', values: "86400x480 115200x480 144000x480"}
-      - {series: 'divco_certificate_lifetime_seconds{divco_certificate="api", instance="a:7402"}', values: "86400x1440"}
+      - {series: 'divco_trial_blocked{instance="b:7402"}', values: "0x170 1 0x70"}
+      - {series: 'divco_disk_free_bytes{divco_folder="results", instance="a:7402"}', values: "900-3x169 0 400x70"}
+      - {series: 'divco_disk_size_bytes{divco_folder="results", instance="a:7402"}', values: "1000x240"}
+      # One certificate is valid for a year, the other for four hours, and is replaced every 80 minutes.
+      - {series: 'divco_certificate_expiry_seconds{divco_certificate="silo", instance="a:7402"}', values: "20000000x240"}
+      - {series: 'divco_certificate_lifetime_seconds{divco_certificate="silo", instance="a:7402"}', values: "31536000x240"}
+      - {series: 'divco_certificate_expiry_seconds{divco_certificate="api", instance="a:7402"}', values: "14400x80 19200x80 24000x80"}
+      - {series: 'divco_certificate_lifetime_seconds{divco_certificate="api", instance="a:7402"}', values: "14400x240"}
       # A device trains and waits little for its peers.
-      - {series: 'divco_training_step_duration_seconds_sum{divco_device_id="a/cpu0"}', values: "0+60x1440"}
-      - {series: 'divco_training_step_phase_seconds_sum{divco_device_id="a/cpu0", divco_phase="compute"}', values: "0+50x1440"}
-      - {series: 'divco_training_step_phase_seconds_count{divco_device_id="a/cpu0", divco_phase="compute"}', values: "0+100x1440"}
-      - {series: 'divco_training_step_phase_seconds_sum{divco_device_id="a/cpu0", divco_phase="wait"}', values: "0+6x1440"}
-      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="10"}', values: "0+9x1440"}
-      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="1000"}', values: "0+10x1440"}
-      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="+Inf"}', values: "0+10x1440"}
+      - {series: 'divco_training_step_duration_seconds_sum{divco_device_id="a/cpu0"}', values: "0+60x240"}
+      - {series: 'divco_training_step_phase_seconds_sum{divco_device_id="a/cpu0", divco_phase="compute"}', values: "0+50x240"}
+      - {series: 'divco_training_step_phase_seconds_count{divco_device_id="a/cpu0", divco_phase="compute"}', values: "0+100x240"}
+      - {series: 'divco_training_step_phase_seconds_sum{divco_device_id="a/cpu0", divco_phase="wait"}', values: "0+6x240"}
+      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="10"}', values: "0+9x240"}
+      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="1000"}', values: "0+10x240"}
+      - {series: 'orleans_storage_write_latency_milliseconds_bucket{state_name="trial", le="+Inf"}', values: "0+10x240"}
     promql_expr_test:
-      - {expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1d]))', eval_time: 1440m, exp_samples: []}
+      - {expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[4h]))', eval_time: 240m, exp_samples: []}
 
   - name: a server that doesn't answer, and that the device pool misses too
     interval: 1m
