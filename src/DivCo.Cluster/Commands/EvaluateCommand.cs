@@ -93,9 +93,14 @@ internal static class EvaluateCommand
                 ReportProgress($"warning: {warning}");
             }
 
+            var isReal = parsed.GetValue(_real);
+            if (isReal && evaluator.RealImagesWarning is { } repeats)
+            {
+                ReportProgress($"warning: {repeats}");
+            }
+
             using var model = checkpoint.CreateModel(test);
             var tenth = -1;
-            var isReal = parsed.GetValue(_real);
             var result = isReal
                 ? evaluator.EvaluateReal(model, cancel, Progress)
                 : evaluator.Evaluate(model, cancel, Progress);

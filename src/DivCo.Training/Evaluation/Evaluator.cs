@@ -61,6 +61,9 @@ public sealed class Evaluator : IDisposable
     /// <summary>The reason why the metrics can't be trusted. Null if they can.</summary>
     public string? Warning => _nets.Warning;
 
+    /// <summary>The reason why the metrics of <see cref="EvaluateReal"/> are too low. Null if there is none.</summary>
+    public string? RealImagesWarning => RealImages.WarnOfRepeats(_training, _settings.Samples);
+
     /// <summary>Computes the metrics of a trained model.</summary>
     /// <param name="model">Model that was created with the test split, so that it has the same conditions.</param>
     /// <param name="progress">Reports the progress, from 0 to 1.</param>

@@ -78,6 +78,16 @@ internal abstract class RealImages
     /// </summary>
     public static bool StandInsFitConditions(Dataset test) => test is LabelledImages or Fills;
 
+    /// <summary>Returns a warning if <see cref="CreateStandIns"/> has fewer images than <paramref name="samples"/>, and null otherwise.</summary>
+    public static string? WarnOfRepeats(Dataset training, int samples)
+    {
+        var count = Create(training).Count;
+        return training is Fills || samples <= count
+            ? null
+            : $"there are only {count} training images for {samples} samples, so some are used several times. "
+                + $"This lowers recall and coverage, and recall can fall to 0; use --samples {count} or fewer";
+    }
+
     private static StandIn RandomFillings(Fills fills, PhiloxStream stream) =>
         (condition, number, chw) =>
         {

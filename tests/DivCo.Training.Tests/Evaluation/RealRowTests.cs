@@ -44,6 +44,20 @@ public sealed class RealRowTests : IDisposable
     }
 
     [Fact]
+    public void More_samples_than_training_images_cause_a_warning()
+    {
+        var training = Modes.Create(32, 1);
+        Assert.Null(RealImages.WarnOfRepeats(training, training.Count));
+        Assert.EndsWith(
+            $"use --samples {training.Count} or fewer",
+            RealImages.WarnOfRepeats(training, training.Count + 1)
+        );
+
+        var fills = Fills.Create(32, 1, Split.Train);
+        Assert.Null(RealImages.WarnOfRepeats(fills, fills.Count + 1));
+    }
+
+    [Fact]
     public void Real_images_show_all_modes_and_lie_near_other_real_images()
     {
         var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
