@@ -179,6 +179,7 @@ internal static class FirstSweep
                 optimizer: {lr: 5e-4, average: 0.999}
                 batch_size: {{batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices
+                objective: divco                 # to compare with a plain GAN: write none, and remove the next line
                 negatives: 4
                 steps: 400                       # more steps give better images
                 checkpoint: {every: 100}{{evaluation}}
