@@ -120,9 +120,9 @@ public sealed class ElasticTests
         );
 
     [Theory]
-    [InlineData("paired", 4)]
-    [InlineData("unpaired", 2)]
-    [InlineData("cycle", 2)]
+    [InlineData("paired", 2)]
+    [InlineData("unpaired", 1)]
+    [InlineData("cycle", 1)]
     public void Random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {
         var (config, data) = _others[task];
@@ -130,14 +130,14 @@ public sealed class ElasticTests
     }
 
     [Theory]
-    [InlineData("paired", 8)]
-    [InlineData("unpaired", 3)]
-    [InlineData("cycle", 3)]
+    [InlineData("paired", 10)]
+    [InlineData("unpaired", 4)]
+    [InlineData("cycle", 4)]
     [Trait("speed", "long")]
     public void More_random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {
         var (config, data) = _others[task];
-        RunSchedules(config, data, first: 4, schedules);
+        RunSchedules(config, data, first: 2, schedules);
     }
 
     private static void RunSchedules(TrainingConfig config, Dataset data, int first, int count)

@@ -63,17 +63,24 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
     public void Every_state_with_two_activations_at_once_keeps_the_invariants() =>
         Search(_small with { Crashes = 0, Activations = 1 });
 
-    /// <summary>Visits about 290,000 states far from the initial one, with every kind of fault.</summary>
+    [Fact]
+    public void Random_walks_find_no_way_around_the_invariants() =>
+        Walk(members: 3, epochs: 6, walks: 500, length: 200, atLeast: 30_000);
+
     [Theory]
     [InlineData(2, 5, 2_600, 150, 130_000)]
     [InlineData(3, 6, 2_000, 200, 140_000)]
-    public void Random_walks_find_no_way_around_the_invariants(
+    [Trait("speed", "long")]
+    public void More_random_walks_find_no_way_around_the_invariants(
         int members,
         int epochs,
         int walks,
         int length,
         int atLeast
-    )
+    ) => Walk(members, epochs, walks, length, atLeast);
+
+    /// <summary>Visits at least <paramref name="atLeast"/> states, many of them far from the initial one, with every kind of fault.</summary>
+    private void Walk(int members, int epochs, int walks, int length, int atLeast)
     {
         var model = new QuorumModel(_large with { Members = members, Epochs = epochs });
         string? stuck = null;

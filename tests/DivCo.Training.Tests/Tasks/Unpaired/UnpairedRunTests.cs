@@ -20,13 +20,20 @@ public sealed class UnpairedRunTests(ITestOutputHelper output)
         Assert.Equal(whole.StateHash, folder.StateHash);
     }
 
+    [Fact]
+    public void On_sneakers_and_boots_the_cycle_loss_falls() =>
+        CheckThatCycleLossFalls(nameof(Terms.DivCo), Reconstruction.CrossCycle);
+
     [Theory]
-    [InlineData(nameof(Terms.DivCo), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.ModeSeeking), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.LatentRegression), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.None), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.DivCo), Reconstruction.Cycle)]
-    public void On_sneakers_and_boots_images_are_found_again(string terms, Reconstruction reconstruction)
+    [Trait("speed", "long")]
+    public void The_cycle_loss_also_falls_with_other_settings(string terms, Reconstruction reconstruction) =>
+        CheckThatCycleLossFalls(terms, reconstruction);
+
+    private void CheckThatCycleLossFalls(string terms, Reconstruction reconstruction)
     {
         var shoes = DatasetCatalog.Open("sneakers-to-boots", Split.Train, 32, 1, DataRoot.OfFashionMnist());
         var trial =
