@@ -93,13 +93,16 @@ internal static class EvaluateCommand
                 ReportProgress($"warning: {warning}");
             }
 
+            using var model = checkpoint.CreateModel(test);
             var isReal = parsed.GetValue(_real);
-            if (isReal && evaluator.RealImagesWarning is { } repeats)
+            if (isReal && evaluator.CountRepeatedRealImages(model) is > 0 and var repeats)
             {
-                ReportProgress($"warning: {repeats}");
+                ReportProgress(
+                    $"warning: {repeats} of the {settings.Samples} real images are repeats. This lowers recall and coverage, and recall can fall to 0. "
+                        + "Use fewer --samples, or more training images"
+                );
             }
 
-            using var model = checkpoint.CreateModel(test);
             var tenth = -1;
             var result = isReal
                 ? evaluator.EvaluateReal(model, cancel, Progress)

@@ -61,9 +61,6 @@ public sealed class Evaluator : IDisposable
     /// <summary>The reason why the metrics can't be trusted. Null if they can.</summary>
     public string? Warning => _nets.Warning;
 
-    /// <summary>The reason why the metrics of <see cref="EvaluateReal"/> are too low. Null if there is none.</summary>
-    public string? RealImagesWarning => RealImages.WarnOfRepeats(_training, _settings.Samples);
-
     /// <summary>Computes the metrics of a trained model.</summary>
     /// <param name="model">Model that was created with the test split, so that it has the same conditions.</param>
     /// <param name="progress">Reports the progress, from 0 to 1.</param>
@@ -81,6 +78,13 @@ public sealed class Evaluator : IDisposable
         ArgumentNullException.ThrowIfNull(model);
         var real = RealImages.CreateStandIns(_training, _test, model.Task.Conditions, _settings.Seed);
         return Evaluate(model, real, isReal: true, progress, abort);
+    }
+
+    /// <summary>Returns how many images <see cref="EvaluateReal"/> repeats, because there are too few real ones.</summary>
+    public int CountRepeatedRealImages(TrainedModel model)
+    {
+        ArgumentNullException.ThrowIfNull(model);
+        return RealImages.CountRepeats(_training, _test, model.Task.Conditions, _settings.Samples, _settings.Seed);
     }
 
     /// <summary>Computes the metrics of images that imitate a generator, for tests with known results.</summary>

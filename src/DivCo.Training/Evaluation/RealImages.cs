@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
@@ -78,14 +80,22 @@ internal abstract class RealImages
     /// </summary>
     public static bool StandInsFitConditions(Dataset test) => test is LabelledImages or Fills;
 
-    /// <summary>Returns a warning if <see cref="CreateStandIns"/> has fewer images than <paramref name="samples"/>, and null otherwise.</summary>
-    public static string? WarnOfRepeats(Dataset training, int samples)
+    /// <summary>Returns how many of an evaluation's images from <see cref="CreateStandIns"/> are equal to an earlier one.</summary>
+    public static int CountRepeats(Dataset training, Dataset test, int conditions, int samples, ulong seed)
     {
-        var count = Create(training).Count;
-        return training is Fills || samples <= count
-            ? null
-            : $"there are only {count} training images for {samples} samples, so some are used several times. "
-                + $"This lowers recall and coverage, and recall can fall to 0; use --samples {count} or fewer";
+        var copy = CreateStandIns(training, test, conditions, seed);
+        var image = new float[test.ImageLength];
+        var hashes = new HashSet<string>();
+        foreach (var chunk in EvaluationPlan.Create(test, conditions, samples, seed).Chunks)
+        {
+            for (var i = 0; i < chunk.Rows; i++)
+            {
+                copy(chunk.Condition, chunk.First + i, image);
+                hashes.Add(Convert.ToBase64String(SHA256.HashData(MemoryMarshal.AsBytes(image.AsSpan()))));
+            }
+        }
+
+        return samples - hashes.Count;
     }
 
     private static StandIn RandomFillings(Fills fills, PhiloxStream stream) =>
@@ -115,11 +125,12 @@ internal abstract class RealImages
     {
         var targets = Targets(training);
         int[][] orders = [.. targets.Select(target => ReverseOfChoose(target.Count, stream))];
+        int[] inputs = test is ImageDomains domains ? [domains.CountA, domains.CountB] : [conditions];
         return (condition, number, chw) =>
         {
             var direction = TargetOf(test, condition);
             var order = orders[direction];
-            var position = (condition + ((long)number * conditions)) % order.Length;
+            var position = (condition + ((long)number * inputs[direction])) % order.Length;
             targets[direction].Copy(order[position], chw);
         };
     }

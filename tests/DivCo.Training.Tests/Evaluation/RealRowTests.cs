@@ -3,6 +3,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Data;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 
@@ -44,17 +45,24 @@ public sealed class RealRowTests : IDisposable
     }
 
     [Fact]
-    public void More_samples_than_training_images_cause_a_warning()
+    public void Repeated_images_are_counted()
     {
-        var training = Modes.Create(32, 1);
-        Assert.Null(RealImages.WarnOfRepeats(training, training.Count));
-        Assert.EndsWith(
-            $"use --samples {training.Count} or fewer",
-            RealImages.WarnOfRepeats(training, training.Count + 1)
-        );
+        var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
+        Assert.Equal(0, RealImages.CountRepeats(training, test, test.Classes, training.Count, seed: 1));
+        Assert.Equal(40, RealImages.CountRepeats(training, test, test.Classes, training.Count + 40, seed: 1));
+    }
 
-        var fills = Fills.Create(32, 1, Split.Train);
-        Assert.Null(RealImages.WarnOfRepeats(fills, fills.Count + 1));
+    /// <summary>Each domain has 6,000 training images, and each direction gets half of the samples.</summary>
+    [Theory]
+    [InlineData(10_000, 0)]
+    [InlineData(13_000, 1_000)]
+    public void Images_of_a_domain_are_only_repeated_after_all_were_used(int samples, int repeats)
+    {
+        var (training, test) = (Shoes(Split.Train), Shoes(Split.Test));
+        Assert.Equal(repeats, RealImages.CountRepeats(training, test, conditions: 2_000, samples, seed: 1));
+
+        static Dataset Shoes(Split split) =>
+            DatasetCatalog.Open("sneakers-to-boots", split, 32, 1, DataRoot.OfFashionMnist());
     }
 
     [Fact]
