@@ -130,14 +130,14 @@ public sealed class ElasticTests
     }
 
     [Theory]
-    [InlineData("paired", 10)]
-    [InlineData("unpaired", 4)]
-    [InlineData("cycle", 4)]
+    [InlineData("paired", 2, 10)]
+    [InlineData("unpaired", 1, 6)]
+    [InlineData("cycle", 1, 6)]
     [Trait("speed", "long")]
-    public void More_random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
+    public void More_random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int first, int schedules)
     {
         var (config, data) = _others[task];
-        RunSchedules(config, data, first: 2, schedules);
+        RunSchedules(config, data, first, schedules);
     }
 
     private static void RunSchedules(TrainingConfig config, Dataset data, int first, int count)
