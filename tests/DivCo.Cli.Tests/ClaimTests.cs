@@ -22,11 +22,6 @@ public sealed class ClaimTests : IDisposable
         Write("fills-none", [(1, 0.5, 0.5), (2, 0.6, 0.5), (3, 0.7, 0.5), (4, 0.4, 0.5)]);
         Write("fills-mode-seeking-settings", [(0.1, 0.4, 0.4), (3, 0.3, 0.3), (1, 0.9, 0.9)], "lambda_ms");
         Write("fills-mode-seeking", [(4, 0.6, 0.5), (3, 0.9, 0.4), (2, 0.9, 0.6), (1, 0.6, 0.5)]);
-        await File.WriteAllTextAsync(
-            Path.Combine(_folder, "fills-none-real-2000.json"),
-            """{"figures": {"l1_best_of_20": 0}}""",
-            TestContext.Current.CancellationToken
-        );
 
         var tables = await Claim();
 
@@ -38,6 +33,21 @@ public sealed class ClaimTests : IDisposable
             StringComparison.Ordinal
         );
         Assert.Contains("|  | all | +0 (-0.13 to +0.13) | - | - | - |", tables, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Latent_regression_is_compared_with_the_same_networks()
+    {
+        Write("fills-none", [(1, 0.9, 0.9), (2, 0.9, 0.9)]);
+        Write("fills-bicyclegan-none", [(1, 0.5, 0.5), (2, 0.6, 0.6)]);
+        Write("fills-bicyclegan-latent-regression-settings", [(5, 0.4, 0.4)], "lambda_z");
+        Write("fills-bicyclegan-latent-regression", [(1, 0.4, 0.4), (2, 0.5, 0.5)]);
+
+        Assert.Contains(
+            "| `BicycleGAN, latent_regression` − `BicycleGAN, none` | half | **-0.1** ",
+            await Claim(),
+            StringComparison.Ordinal
+        );
     }
 
     /// <summary>Writes a finished sweep with the files that the script reads.</summary>
@@ -80,6 +90,11 @@ public sealed class ClaimTests : IDisposable
     private async Task<string> Claim()
     {
         Assert.SkipUnless(File.Exists(Python), $"{Python} is not installed (Debian: python3)");
+        await File.WriteAllTextAsync(
+            Path.Combine(_folder, "fills-none-real-2000.json"),
+            """{"figures": {"l1_best_of_20": 0}}""",
+            TestContext.Current.CancellationToken
+        );
         var script = Path.Combine(RecipeTests.Repository(), "deploy", "sweeps", "claim");
         var start = new ProcessStartInfo(Python, ["-B", script, _folder, "--task", "fills", "--no-training"])
         {
