@@ -1,4 +1,5 @@
 """Trains sweeps with divco and reads their results, for claim, compare and fronts."""
+import datetime
 import json
 import math
 import pathlib
@@ -63,6 +64,12 @@ def judged(folder, metric):
     """Returns the metrics of a trial by step, for the steps at which the given metric was measured."""
     reports = map(json.loads, (folder / "metrics.jsonl").read_text().splitlines())
     return {report["step"]: report["metrics"] for report in reports if metric in report["metrics"]}
+
+
+def report_times(folder):
+    """Returns the time in seconds and the step of each report of a trial's training."""
+    reports = map(json.loads, (folder / "metrics.jsonl").read_text().splitlines())
+    return [(datetime.datetime.fromisoformat(report["at"]).timestamp(), report["step"]) for report in reports if "samples_per_s" in report["metrics"]]
 
 
 def difference(values, others):
