@@ -169,7 +169,7 @@ internal static class FirstSweep
             kind: Sweep
             metadata: {name: {{Quote(name)}}}
             spec:
-              # parameters:                      # uncomment these three lines to search with five trials
+              # parameters:                      # uncomment these three lines to try five weights of the DivCo loss
               #   lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
               # limits: {max_trials: 5}
               trial:
@@ -179,8 +179,8 @@ internal static class FirstSweep
                 optimizer: {lr: 5e-4, average: 0.999}
                 batch_size: {{batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices
-                objective: divco                 # to compare with a plain GAN: write none, and remove the next line
-                negatives: 4
+                objective: divco                 # for a plain GAN, write none and remove the next line
+                negatives: 4                     # images from distant latents, which an image must differ from
                 steps: 400                       # more steps give better images
                 checkpoint: {every: 100}{{evaluation}}
 

@@ -99,7 +99,7 @@ internal static class EvaluateCommand
             {
                 ReportProgress(
                     $"warning: {repeats} of the {settings.Samples} real images are repeats. This lowers recall and coverage, and recall can fall to 0. "
-                        + "Use fewer --samples, or more training images"
+                        + "Use fewer --samples"
                 );
             }
 
