@@ -25,8 +25,11 @@ def trials(folder):
     return status["trials"] if status.get("state") == "STATE_SUCCEEDED" else None
 
 
-def train(options, name, spec):
-    """Trains a sweep, continues it, or does nothing if it has finished. Returns its trials."""
+def train(options, name, spec, reuse=False):
+    """Trains a sweep, continues it, or does nothing if it has finished. Returns its trials.
+
+    With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same settings.
+    """
     results, file = options.results, options.results / f"{name}.yaml"
     text = spec if isinstance(spec, str) else json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2) + "\n"
     if file.exists() and file.read_text() != text:
@@ -35,7 +38,7 @@ def train(options, name, spec):
         return done
     results.mkdir(parents=True, exist_ok=True)
     file.write_text(text)
-    divco = subprocess.Popen([options.divco, "run", file, "--id", name, "--results", results, "--devices", options.devices, "--fresh"])
+    divco = subprocess.Popen([options.divco, "run", file, "--id", name, "--results", results, "--devices", options.devices, *([] if reuse else ["--fresh"])])
     while True:
         try:
             code = divco.wait()

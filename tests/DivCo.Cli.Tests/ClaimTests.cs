@@ -19,9 +19,9 @@ public sealed class ClaimTests : IDisposable
     [Fact]
     public async Task Differences_are_paired_by_seed_and_have_an_interval()
     {
-        Write("fills-none", [(1, 0.5, 0.5), (2, 0.6, 0.5), (3, 0.7, 0.5), (4, 0.4, 0.5)]);
-        Write("fills-mode-seeking-settings", [(0.1, 0.4, 0.4), (3, 0.3, 0.3), (1, 0.9, 0.9)], "lambda_ms");
-        Write("fills-mode-seeking", [(4, 0.6, 0.5), (3, 0.9, 0.4), (2, 0.9, 0.6), (1, 0.6, 0.5)]);
+        Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5), (3, 0.7, 0.5), (4, 0.4, 0.5)]);
+        Write("fills-mode-seeking-settings-1000", [(0.1, 0.4, 0.4), (3, 0.3, 0.3), (1, 0.9, 0.9)], "lambda_ms");
+        Write("fills-mode-seeking-8x2000", [(4, 0.6, 0.5), (3, 0.9, 0.4), (2, 0.9, 0.6), (1, 0.6, 0.5)]);
 
         var tables = await Claim();
 
@@ -38,10 +38,10 @@ public sealed class ClaimTests : IDisposable
     [Fact]
     public async Task Latent_regression_is_compared_with_the_same_networks()
     {
-        Write("fills-none", [(1, 0.9, 0.9), (2, 0.9, 0.9)]);
-        Write("fills-bicyclegan-none", [(1, 0.5, 0.5), (2, 0.6, 0.6)]);
-        Write("fills-bicyclegan-latent-regression-settings", [(5, 0.4, 0.4)], "lambda_z");
-        Write("fills-bicyclegan-latent-regression", [(1, 0.4, 0.4), (2, 0.5, 0.5)]);
+        Write("fills-none-8x2000", [(1, 0.9, 0.9), (2, 0.9, 0.9)]);
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.6)]);
+        Write("fills-bicyclegan-latent-regression-settings-1000", [(5, 0.4, 0.4)], "lambda_z");
+        Write("fills-bicyclegan-latent-regression-8x2000", [(1, 0.4, 0.4), (2, 0.5, 0.5)]);
 
         Assert.Contains(
             "| `BicycleGAN, latent_regression` − `BicycleGAN, none` | half | **-0.1** ",
@@ -50,7 +50,40 @@ public sealed class ClaimTests : IDisposable
         );
     }
 
-    /// <summary>Writes a finished sweep with the files that the script reads.</summary>
+    [Fact]
+    public async Task The_ranking_says_whether_it_changes_when_the_steps_double()
+    {
+        Write("fills-none-8x2000", [(1, 0.5, 0.3), (2, 0.5, 0.3)]);
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.4, 0.2), (2, 0.4, 0.2)]);
+        Assert.Contains(
+            "| l1_best_of_20 | `BicycleGAN, none`, `none` | the same |",
+            await Claim(),
+            StringComparison.Ordinal
+        );
+
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.6, 0.2), (2, 0.6, 0.2)]);
+        Assert.Contains(
+            "| l1_best_of_20 | `none`, `BicycleGAN, none` | `BicycleGAN, none`, `none` |",
+            await Claim(),
+            StringComparison.Ordinal
+        );
+    }
+
+    /// <summary>The errors of the weights 2, 3 and 4 are 5, 15 and 50 % above that of the weight 1. Larger weights are more diverse.</summary>
+    [Theory]
+    [InlineData("0", 1)]
+    [InlineData("0.1", 2)]
+    [InlineData("0.2", 3)]
+    public async Task The_most_diverse_setting_within_the_tolerance_is_kept(string tolerance, int weight)
+    {
+        Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5)]);
+        Write("fills-mode-seeking-settings-1000", [(2, 0, 0.21), (4, 0, 0.3), (1, 0, 0.2), (3, 0, 0.23)], "lambda_ms");
+        Write("fills-mode-seeking-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5)]);
+
+        Assert.Contains($"| lambda_ms {weight} |", await Claim("--tolerance", tolerance), StringComparison.Ordinal);
+    }
+
+    /// <summary>Writes a finished sweep with the files that the script reads. The diversity of a trial is the value of its parameter.</summary>
     /// <param name="trials">For each trial: the value of its parameter, its error after half of the steps, and its error at the end.</param>
     private void Write(string sweep, (double Value, double Half, double End)[] trials, string parameter = "seed")
     {
@@ -63,7 +96,7 @@ public sealed class ClaimTests : IDisposable
                     {
                         id = $"{sweep}/{i}",
                         parameters = new Dictionary<string, double> { [parameter] = trial.Value },
-                        metrics = new { l1_best_of_20 = trial.End },
+                        metrics = new { l1_best_of_20 = trial.End, perceptual_diversity = trial.Value },
                     }
             ),
         };
@@ -87,16 +120,19 @@ public sealed class ClaimTests : IDisposable
         }
     }
 
-    private async Task<string> Claim()
+    private async Task<string> Claim(params string[] options)
     {
         Assert.SkipUnless(File.Exists(Python), $"{Python} is not installed (Debian: python3)");
         await File.WriteAllTextAsync(
-            Path.Combine(_folder, "fills-none-real-2000.json"),
+            Path.Combine(_folder, "fills-none-8x2000-real-2000.json"),
             """{"figures": {"l1_best_of_20": 0}}""",
             TestContext.Current.CancellationToken
         );
         var script = Path.Combine(RecipeTests.Repository(), "deploy", "sweeps", "claim");
-        var start = new ProcessStartInfo(Python, ["-B", script, _folder, "--task", "fills", "--no-training"])
+        var start = new ProcessStartInfo(
+            Python,
+            ["-B", script, _folder, "--task", "fills", "--no-training", .. options]
+        )
         {
             RedirectStandardOutput = true,
         };
