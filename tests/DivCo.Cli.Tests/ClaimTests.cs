@@ -20,7 +20,7 @@ public sealed class ClaimTests : IDisposable
     public async Task Differences_are_paired_by_seed_and_have_an_interval()
     {
         Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5), (3, 0.7, 0.5), (4, 0.4, 0.5)]);
-        Write("fills-mode-seeking-settings-1000", [(0.1, 0.4, 0.4), (3, 0.3, 0.3), (1, 0.9, 0.9)], "lambda_ms");
+        Write("fills-mode-seeking-try1000", [(0.1, 0.4, 0.4), (3, 0.3, 0.3), (1, 0.9, 0.9)], "lambda_ms");
         Write("fills-mode-seeking-8x2000", [(4, 0.6, 0.5), (3, 0.9, 0.4), (2, 0.9, 0.6), (1, 0.6, 0.5)]);
 
         var tables = await Claim();
@@ -40,7 +40,7 @@ public sealed class ClaimTests : IDisposable
     {
         Write("fills-none-8x2000", [(1, 0.9, 0.9), (2, 0.9, 0.9)]);
         Write("fills-bicyclegan-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.6)]);
-        Write("fills-bicyclegan-latent-regression-settings-1000", [(5, 0.4, 0.4)], "lambda_z");
+        Write("fills-bicyclegan-latent-regression-try1000", [(5, 0.4, 0.4)], "lambda_z");
         Write("fills-bicyclegan-latent-regression-8x2000", [(1, 0.4, 0.4), (2, 0.5, 0.5)]);
 
         Assert.Contains(
@@ -77,7 +77,7 @@ public sealed class ClaimTests : IDisposable
     public async Task The_most_diverse_setting_within_the_tolerance_is_kept(string tolerance, int weight)
     {
         Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5)]);
-        Write("fills-mode-seeking-settings-1000", [(2, 0, 0.21), (4, 0, 0.3), (1, 0, 0.2), (3, 0, 0.23)], "lambda_ms");
+        Write("fills-mode-seeking-try1000", [(2, 0, 0.21), (4, 0, 0.3), (1, 0, 0.2), (3, 0, 0.23)], "lambda_ms");
         Write("fills-mode-seeking-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5)]);
 
         Assert.Contains($"| lambda_ms {weight} |", await Claim("--tolerance", tolerance), StringComparison.Ordinal);
