@@ -102,13 +102,14 @@ public sealed class ClaimTests : IDisposable
         };
         Directory.CreateDirectory(Path.Combine(_folder, sweep));
         File.WriteAllText(Path.Combine(_folder, sweep, "sweep.json"), JsonSerializer.Serialize(new { status }));
+        var timePerStep = sweep.Contains("bicyclegan", StringComparison.Ordinal) ? 2 : 1;
         foreach (var (i, trial) in trials.Index())
         {
             var reports = new[] { (500, trial.Half), (1000, trial.Half), (2000, trial.End) }.Select(report =>
                 JsonSerializer.Serialize(
                     new
                     {
-                        step = report.Item1,
+                        step = report.Item1 / timePerStep,
                         metrics = report.Item1 == 500
                             ? new Dictionary<string, double> { ["samples_per_s"] = 10 }
                             : new() { ["samples_per_s"] = 10, ["l1_best_of_20"] = report.Item2 },
