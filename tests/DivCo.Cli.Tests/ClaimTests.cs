@@ -83,6 +83,45 @@ public sealed class ClaimTests : IDisposable
         Assert.Contains($"| lambda_ms {weight} |", await Claim("--tolerance", tolerance), StringComparison.Ordinal);
     }
 
+    /// <summary>The sweeps differ by 0.1 for the seeds 1, 3 and 4. If the results were paired by their position, they wouldn't.</summary>
+    [Fact]
+    public async Task A_missing_seed_is_left_out_and_the_others_are_counted()
+    {
+        Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.9, 0.9), (3, 0.3, 0.3), (4, 0.7, 0.7)]);
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.6, 0.6), (3, 0.4, 0.4), (4, 0.8, 0.8)]);
+
+        Assert.Contains("|  | all | **+0.1** (+0.1 to +0.1; 3 seeds) |", await Claim(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_missing_last_seed_is_counted_too()
+    {
+        Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.3, 0.3), (3, 0.9, 0.9)]);
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.6, 0.6), (2, 0.4, 0.4)]);
+        Assert.Contains("|  | all | **+0.1** (+0.1 to +0.1; 2 seeds) |", await Claim(), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("--steps 3000", "--steps is 3000; it must be 2, 4, 6... times --search-steps, such as 2000 or 4000")]
+    [InlineData("--search-steps 10", "--search-steps is 10; it must be at least 20")]
+    [InlineData("--tolerance 10", "--tolerance is 10.0; it must be between 0 and 1")]
+    [InlineData(
+        "--row latent_regression",
+        "have no row 'latent_regression'; their rows are 'BicycleGAN, latent_regression', "
+    )]
+    [InlineData("--step-times", "--step-times trains its own trials")]
+    [InlineData("--seeds 4", "has no finished sweep with --seeds 4 and --steps 2000")]
+    [InlineData("--tolerance 10 --steps 3000", "such as 2000 or 4000\n--tolerance is 10.0")]
+    public async Task Wrong_options_are_explained(string options, string message)
+    {
+        Write("fills-none-8x2000", [(1, 0.5, 0.5), (2, 0.6, 0.5)]);
+
+        var (code, _, errors) = await Run(options.Split(' '));
+
+        Assert.NotEqual(0, code);
+        Assert.Contains(message, errors, StringComparison.Ordinal);
+    }
+
     /// <summary>Writes a finished sweep with the files that the script reads. The diversity of a trial is the value of its parameter.</summary>
     /// <param name="trials">For each trial: the value of its parameter, its error after half of the steps, and its error at the end.</param>
     private void Write(string sweep, (double Value, double Half, double End)[] trials, string parameter = "seed")
@@ -123,6 +162,13 @@ public sealed class ClaimTests : IDisposable
 
     private async Task<string> Claim(params string[] options)
     {
+        var (code, output, errors) = await Run(options);
+        Assert.True(code == 0, errors);
+        return output;
+    }
+
+    private async Task<(int Code, string Output, string Errors)> Run(string[] options)
+    {
         Assert.SkipUnless(File.Exists(Python), $"{Python} is not installed (Debian: python3)");
         await File.WriteAllTextAsync(
             Path.Combine(_folder, "fills-none-8x2000-real-2000.json"),
@@ -136,11 +182,12 @@ public sealed class ClaimTests : IDisposable
         )
         {
             RedirectStandardOutput = true,
+            RedirectStandardError = true,
         };
         using var python = Process.Start(start)!;
+        var errors = python.StandardError.ReadToEndAsync(TestContext.Current.CancellationToken);
         var output = await python.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
         await python.WaitForExitAsync(TestContext.Current.CancellationToken);
-        Assert.Equal(0, python.ExitCode);
-        return output;
+        return (python.ExitCode, output, await errors);
     }
 }
