@@ -15,7 +15,7 @@ STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228
 
 def add_options(arguments):
     arguments.add_argument("--devices", default="all", help="like --devices of divco run")
-    arguments.add_argument("--divco", default=str(PROGRAMS / "divco"))
+    arguments.add_argument("--divco", default=str(PROGRAMS / "divco"), help="the divco program (default: the one that `dotnet build` puts in artifacts/divco)")
 
 
 def trials(folder):
@@ -63,16 +63,20 @@ def figures(trial, names):
     return [trial["metrics"].get(name, math.nan) for name in names]
 
 
+def reports(folder):
+    """Returns the reports of a trial. A trial that failed may have none, or an unfinished last line, which is ignored."""
+    file = folder / "metrics.jsonl"
+    return [json.loads(line) for line in file.read_text().split("\n")[:-1]] if file.exists() else []
+
+
 def judged(folder, metric):
     """Returns the metrics of a trial by step, for the steps at which the given metric was measured."""
-    reports = map(json.loads, (folder / "metrics.jsonl").read_text().splitlines())
-    return {report["step"]: report["metrics"] for report in reports if metric in report["metrics"]}
+    return {report["step"]: report["metrics"] for report in reports(folder) if metric in report["metrics"]}
 
 
 def report_times(folder):
     """Returns the time in seconds and the step of each report of a trial's training."""
-    reports = map(json.loads, (folder / "metrics.jsonl").read_text().splitlines())
-    return [(datetime.datetime.fromisoformat(report["at"]).timestamp(), report["step"]) for report in reports if "samples_per_s" in report["metrics"]]
+    return [(datetime.datetime.fromisoformat(report["at"]).timestamp(), report["step"]) for report in reports(folder) if "samples_per_s" in report["metrics"]]
 
 
 def difference(values, others):
@@ -88,8 +92,7 @@ def spread(values):
 
 def pace(folder):
     """Returns a trial's samples per second. Uses the fastest tenth of its reports, in case the machine had other work."""
-    reports = [json.loads(line)["metrics"] for line in (folder / "metrics.jsonl").read_text().splitlines()]
-    return statistics.quantiles([metrics["samples_per_s"] for metrics in reports if "samples_per_s" in metrics], n=10)[-1]
+    return statistics.quantiles([report["metrics"]["samples_per_s"] for report in reports(folder) if "samples_per_s" in report["metrics"]], n=10)[-1]
 
 
 def row(cells):

@@ -28,11 +28,11 @@ public sealed class ClaimTests : IDisposable
         Assert.Contains("| `none` | 1,000 | 0.55 ± 0.13 | - | - | - |", tables, StringComparison.Ordinal);
         Assert.Contains("| lambda_ms 3 |", tables, StringComparison.Ordinal);
         Assert.Contains(
-            "| `mode_seeking` − `none` | half | **+0.2** (+0.07 to +0.33) | - | - | - |",
+            "| `mode_seeking` − `none` | half | **+0.2** (+0.07 to +0.33; 4 seeds) | - | - | - |",
             tables,
             StringComparison.Ordinal
         );
-        Assert.Contains("|  | all | +0 (-0.13 to +0.13) | - | - | - |", tables, StringComparison.Ordinal);
+        Assert.Contains("|  | all | +0 (-0.13 to +0.13; 4 seeds) | - | - | - |", tables, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -101,7 +101,25 @@ public sealed class ClaimTests : IDisposable
         Assert.Contains("|  | all | **+0.1** (+0.1 to +0.1; 2 seeds) |", await Claim(), StringComparison.Ordinal);
     }
 
+    /// <summary>BicycleGAN is worse with the seeds 1 and 2. It failed with the seeds that were the hardest for pix2pix.</summary>
+    [Fact]
+    public async Task Failed_seeds_do_not_improve_the_rank_of_a_row()
+    {
+        Write("fills-none-8x2000", [(1, 0.2, 0.2), (2, 0.3, 0.3), (3, 0.9, 0.9), (4, 0.9, 0.9)]);
+        Write("fills-bicyclegan-none-8x2000", [(1, 0.3, 0.3), (2, 0.4, 0.4), (3, 0, 0), (4, 0, 0)]);
+        var trials = Path.Combine(_folder, "fills-bicyclegan-none-8x2000", "trials");
+        File.Delete(Path.Combine(trials, "2", "metrics.jsonl"));
+        File.WriteAllText(Path.Combine(trials, "3", "metrics.jsonl"), """{"step": 2""");
+
+        Assert.Contains(
+            "| l1_best_of_20 | `none`, `BicycleGAN, none` | the same |",
+            await Claim(),
+            StringComparison.Ordinal
+        );
+    }
+
     [Theory]
+    [InlineData("--search-steps 25", "no trial of fills-none-8x2000 was evaluated at step 1600")]
     [InlineData("--steps 3000", "--steps is 3000; it must be 2, 4, 6... times --search-steps, such as 2000 or 4000")]
     [InlineData("--search-steps 10", "--search-steps is 10; it must be at least 20")]
     [InlineData("--tolerance 10", "--tolerance is 10.0; it must be between 0 and 1")]
