@@ -59,8 +59,13 @@ def real_images(options, sweep, samples):
     return json.loads(file.read_text())["figures"]
 
 
+def number(metrics, name):
+    """Returns a metric, or NaN if it's missing. JSON has no NaN, so the files contain null or "NaN" instead."""
+    return math.nan if metrics.get(name) is None else float(metrics[name])
+
+
 def figures(trial, names):
-    return [trial["metrics"].get(name, math.nan) for name in names]
+    return [number(trial["metrics"], name) for name in names]
 
 
 def reports(folder):

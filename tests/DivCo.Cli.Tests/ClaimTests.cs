@@ -109,7 +109,13 @@ public sealed class ClaimTests : IDisposable
         Write("fills-bicyclegan-none-8x2000", [(1, 0.3, 0.3), (2, 0.4, 0.4), (3, 0, 0), (4, 0, 0)]);
         var trials = Path.Combine(_folder, "fills-bicyclegan-none-8x2000", "trials");
         File.Delete(Path.Combine(trials, "2", "metrics.jsonl"));
-        File.WriteAllText(Path.Combine(trials, "3", "metrics.jsonl"), """{"step": 2""");
+        File.WriteAllText(
+            Path.Combine(trials, "3", "metrics.jsonl"),
+            """
+            {"step": 1000, "metrics": {"l1_best_of_20": null}}
+            {"step": 2
+            """
+        );
 
         Assert.Contains(
             "| l1_best_of_20 | `none`, `BicycleGAN, none` | the same |",
