@@ -17,6 +17,9 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         MaxPages = 100;
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
+    /// <summary>Time limit for a call that adds trials. The server checks their images and networks before it answers.</summary>
+    private static readonly TimeSpan _checkTimeout = TimeSpan.FromMinutes(2);
+
     /// <summary>Creates the API for a request. ASP.NET calls this method for endpoints that have an <see cref="Api"/> as parameter.</summary>
     public static ValueTask<Api?> BindAsync(HttpContext call) =>
         new(
@@ -181,7 +184,10 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     public async Task Resume(string id) => await SweepCalls.ResumeAsync(new ResumeRequest { Id = id }, WithDeadline());
 
     public async Task Extend(string sweep, int moreTrials) =>
-        await SweepCalls.ExtendAsync(new ExtendRequest { Id = sweep, MoreTrials = moreTrials }, WithDeadline());
+        await SweepCalls.ExtendAsync(
+            new ExtendRequest { Id = sweep, MoreTrials = moreTrials },
+            WithDeadline(_checkTimeout)
+        );
 
     /// <param name="parameters">Values by field path, such as <c>tau</c>. The search chooses all other settings.</param>
     public async Task Add(string sweep, IEnumerable<KeyValuePair<string, Value>> parameters, int seeds) =>
@@ -192,7 +198,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
                 Parameters = { parameters.ToDictionary() },
                 Seeds = seeds,
             },
-            WithDeadline()
+            WithDeadline(_checkTimeout)
         );
 
     /// <summary>
@@ -226,6 +232,6 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
 
     private ClusterService.ClusterServiceClient ClusterCalls => new(calls());
 
-    private CallOptions WithDeadline() =>
-        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _timeout, cancellationToken: aborted);
+    private CallOptions WithDeadline(TimeSpan? timeout = null) =>
+        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + (timeout ?? _timeout), cancellationToken: aborted);
 }

@@ -87,7 +87,7 @@ internal static class AddCommand
 
         using var connection = SweepCommands.Connect(arguments);
         return SweepCommands.WriteState(
-            await connection.Sweeps.AddTrialsAsync(request, ClusterConnection.WithDeadline(cancel)),
+            await connection.Sweeps.AddTrialsAsync(request, ClusterConnection.WithCheckDeadline(cancel)),
             terminal
         );
     }

@@ -1,12 +1,10 @@
 using System.Security.Cryptography;
-using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
@@ -20,33 +18,22 @@ internal sealed class SweepService(
     IHostApplicationLifetime lifetime
 ) : Protocol.V1.SweepService.SweepServiceBase
 {
-    /// <summary>The maximum number of data set variants that are checked before a sweep begins.</summary>
-    private const int MaxDatasets = 10_000;
-
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
-    private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
+    private readonly SweepAdmission _admission = new(options, time);
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
         var spec = SweepDefaults.Apply(request.Spec ?? new SweepSpec());
-        var violations = SweepSpecRules.Check(spec);
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
-            violations =
-            [
-                .. violations,
-                new Violation("id", $"'{request.Id}' is not a sweep id; expected {SweepId.Allowed}"),
-            ];
+            throw ApiErrors.InvalidSpec([
+                .. SweepSpecRules.Check(spec),
+                new("id", $"'{request.Id}' is not a sweep id; expected {SweepId.Allowed}"),
+            ]);
         }
 
-        if (violations.Count > 0)
-        {
-            throw ApiErrors.InvalidSpec(violations);
-        }
-
-        CheckFiles(spec, context);
+        await _admission.Check(spec, existing: null, context);
         if (spec.WarmStart is { } warm && await GetCoordinator(warm.Sweep).Get(withTrials: false) is null)
         {
             throw ApiErrors.InvalidSpec([
@@ -54,9 +41,6 @@ internal sealed class SweepService(
             ]);
         }
 
-        var began = time.GetTimestamp();
-        await CheckData(spec, context.CancellationToken);
-        await CheckNetworks(spec, _checkTimeout - time.GetElapsedTime(began), context.CancellationToken);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         var id =
             request.Id != ""
@@ -199,37 +183,23 @@ internal sealed class SweepService(
         }
 
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
-        if (spec is not null && SweepSpecRules.Check(spec) is { Count: > 0 } violations)
-        {
-            throw ApiErrors.InvalidSpec(violations);
-        }
-
-        if (spec is not null)
-        {
-            CheckFiles(spec, context);
-            await CheckNetworks(spec, _checkTimeout, context.CancellationToken);
-        }
-
-        return await Change(RequireValidId(request.Id), context, (coordinator, _) =>
+        var sweep = await GetForChange(RequireValidId(request.Id), context);
+        await _admission.Check(spec ?? sweep.Spec, sweep, context);
+        return await Change(sweep.Id, context, (coordinator, _) =>
             coordinator.Extend(spec, request.MoreTrials, request.Limits, request.HasPriority ? request.Priority : null)
         );
     }
 
-    public override Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
+    public override async Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
     {
         if (request.Seeds is < 0 or > 1000)
         {
             throw ApiErrors.InvalidSpec([new("seeds", $"{request.Seeds} is out of range; must be 1 to 1000")]);
         }
 
-        var asked = new SweepSpec { Trial = new TrialSpec() };
-        foreach (var (path, value) in request.Parameters)
-        {
-            asked.Parameters[path] = new ParameterSpec { Values = { value } };
-        }
-
-        CheckFiles(asked, context);
-        return Change(RequireValidId(request.Id), context, (coordinator, _) => coordinator.Add(request));
+        var sweep = await GetForChange(RequireValidId(request.Id), context);
+        await _admission.Check(SweepExtension.Narrow(sweep.Spec, request.Parameters), sweep, context);
+        return await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request));
     }
 
     public override async Task Decisions(
@@ -339,17 +309,21 @@ internal sealed class SweepService(
         var (sweep, trial) = TrialId.TryParse(id, out var trialId)
             ? (trialId.Sweep, trialId.Index)
             : (RequireValidId(id), (int?)null);
-        var status = (await Get(sweep, withTrials: false)).Status;
-        var submitter = status.HasSubmittedBy ? status.SubmittedBy : null;
-        if (AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), sweep, submitter) is { } denial)
-        {
-            throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
-        }
-
+        await GetForChange(sweep, context);
         var result = await change(GetCoordinator(sweep), trial);
         return result.Refusal is { } refusal
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.FailedPrecondition, refusal))
             : result.Sweep ?? throw ApiErrors.NotFound(id);
+    }
+
+    /// <summary>Returns a sweep, without its trials, if the caller may change it.</summary>
+    private async Task<Sweep> GetForChange(string id, ServerCallContext context)
+    {
+        var sweep = await Get(id, withTrials: false);
+        var submitter = sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : null;
+        return AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), id, submitter) is { } denial
+            ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
+            : sweep;
     }
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
@@ -366,112 +340,4 @@ internal sealed class SweepService(
     private static string RequireValidId(string id) => SweepId.IsValid(id) ? id : throw ApiErrors.NotFound(id);
 
     private ICoordinatorGrain GetCoordinator(string id) => grains.GetGrain<ICoordinatorGrain>(id);
-
-    /// <summary>Refuses a spec that needs images which the caller isn't allowed to read, or networks that weren't uploaded.</summary>
-    private void CheckFiles(SweepSpec spec, ServerCallContext context)
-    {
-        List<Violation> violations =
-        [
-            .. DatasetBounds.Check(spec, AccessGate.CallerOf(context.GetHttpContext()).IsOwner),
-            .. FindMissingNetworks(spec),
-        ];
-        if (violations.Count > 0)
-        {
-            throw ApiErrors.InvalidSpec(violations);
-        }
-    }
-
-    private IEnumerable<Violation> FindMissingNetworks(SweepSpec spec) =>
-        from network in NetworkFields.ValuesIn(spec)
-        where !NetworkFields.IsHash(network.Value) || !File.Exists(options.NetworkFile(network.Value))
-        select new Violation(
-            network.Field,
-            $"this cluster has no network '{network.Value}'; submit the sweep with divco, which uploads its files, or call NetworkService.Upload"
-        );
-
-    /// <summary>
-    /// Reports a missing or damaged data set before any trial starts. If checking a large image folder takes too long, the trials report its errors
-    /// when they start. A gateway has no data sets, so it also leaves the check to the trials.
-    /// </summary>
-    private async Task CheckData(SweepSpec spec, CancellationToken call)
-    {
-        if (options.Role == ServerRole.Gateway)
-        {
-            return;
-        }
-
-        // The files don't depend on the image size, so check each folder only once, in the variant with the strictest requirements.
-        var sets = SweepDatasets
-            .List(spec, options.DataRoot)
-            .Take(MaxDatasets)
-            .OrderBy(set => (set.LoadSize ?? set.ImageSize) - set.ImageSize)
-            .DistinctBy(set => (set.Name, set.Path, set.Kind, set.Channels, set.Path is null ? set.ImageSize : 0));
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(call);
-        timeout.CancelAfter(_checkTimeout);
-        var ended = timeout.Token;
-        try
-        {
-            await Task.Run(
-                    () =>
-                    {
-                        foreach (var request in sets.TakeWhile(_ => !ended.IsCancellationRequested))
-                        {
-                            DatasetCatalog.Open(request);
-                        }
-                    },
-                    ended
-                )
-                .WaitAsync(_checkTimeout, time, call);
-        }
-        catch (DatasetException e)
-        {
-            throw new RpcException(new Grpc.Core.Status(StatusCode.FailedPrecondition, e.Message));
-        }
-        catch (TimeoutException) { }
-    }
-
-    /// <summary>
-    /// Reports networks that don't fit the sweep's trials before any trial starts. If the check takes longer than <paramref name="timeout"/>,
-    /// the trials report such networks when they start.
-    /// </summary>
-    private async Task CheckNetworks(SweepSpec spec, TimeSpan timeout, CancellationToken call)
-    {
-        var networks = NetworkFields.ValuesIn(spec).Select(network => network.Value).Distinct().ToList();
-        if (networks.Count == 0 || timeout <= TimeSpan.Zero)
-        {
-            return;
-        }
-
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(call);
-        limit.CancelAfter(timeout);
-        try
-        {
-            var found = await NetworkChecks.Run(
-                () =>
-                    NetworksCommand.CompareAsync(
-                        NetworkFields.ReplaceValues(spec, options.NetworkFile),
-                        options.DataRoot,
-                        limit.Token
-                    ),
-                limit.Token
-            );
-            List<Violation> violations =
-            [
-                .. found
-                    .Where(finding => finding.IsError)
-                    .Select(finding => new Violation(finding.Field, WithoutFiles(finding.Message))),
-            ];
-            if (violations.Count > 0)
-            {
-                throw ApiErrors.InvalidSpec(violations);
-            }
-        }
-        catch (OperationCanceledException) when (!call.IsCancellationRequested) { }
-
-        // The messages name the files by their hashes, which mean nothing to the caller.
-        string WithoutFiles(string message) =>
-            networks.Aggregate(message, (text, network) =>
-                text.Replace(Path.GetFileName(options.NetworkFile(network)), "the network", StringComparison.Ordinal)
-            );
-    }
 }

@@ -167,25 +167,26 @@ internal static class SweepExtension
     /// <param name="given">Values of searched parameters, by path. The search chooses the other parameters.</param>
     public static IEnumerable<Violation> Check(CoordinatorState state, Struct given)
     {
-        var one = state.Spec!.Clone();
-        foreach (var (path, value) in given.Fields)
-        {
-            if (!one.Parameters.TryGetValue(path, out var parameter))
-            {
-                yield return new(
-                    path,
-                    $"isn't searched by this sweep, so a trial with another value couldn't be compared; searched parameters: {string.Join(", ", one.Parameters.Keys.Order(StringComparer.Ordinal).DefaultIfEmpty("none"))}"
-                );
-                continue;
-            }
+        var searched = state.Spec!.Parameters.Keys;
+        return given
+            .Fields.Keys.Except(searched)
+            .Select(path => new Violation(
+                path,
+                $"isn't searched by this sweep, so a trial with another value couldn't be compared; searched parameters: {string.Join(", ", searched.Order(StringComparer.Ordinal).DefaultIfEmpty("none"))}"
+            ))
+            .Concat(SweepSpecRules.Check(Narrow(state.Spec, given.Fields)));
+    }
 
-            one.Parameters[path] = new ParameterSpec { Values = { value } };
+    /// <summary>Returns a spec whose searched parameters have only the given values. Ignores values of other parameters.</summary>
+    public static SweepSpec Narrow(SweepSpec spec, IEnumerable<KeyValuePair<string, Value>> given)
+    {
+        var narrow = spec.Clone();
+        foreach (var (path, value) in given.Where(one => spec.Parameters.ContainsKey(one.Key)))
+        {
+            narrow.Parameters[path] = new ParameterSpec { Values = { value } };
         }
 
-        foreach (var violation in SweepSpecRules.Check(one))
-        {
-            yield return violation;
-        }
+        return narrow;
     }
 
     /// <summary>

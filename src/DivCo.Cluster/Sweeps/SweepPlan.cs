@@ -479,7 +479,6 @@ internal static class SweepPlan
             ],
         };
         var succeeded = state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded);
-        var failed = state.Trials.Count(trial => trial.Phase == TrialPhase.Failed);
         if (state.StopReason is not null)
         {
             var phase =
@@ -489,15 +488,23 @@ internal static class SweepPlan
             return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }
 
-        var stopped = state.Trials.Any(trial => trial.Phase == TrialPhase.Stopped && trial.Halt == TrialHalt.None);
-        return state with
+        var progress = DescribeProgress(state, total);
+        if (state.Trials.Any(trial => trial.Phase == TrialPhase.Stopped && trial.Halt == TrialHalt.None))
         {
-            Phase =
-                stopped ? SweepPhase.Stopped
-                : succeeded > 0 || failed == 0 ? SweepPhase.Succeeded
-                : SweepPhase.Failed,
-            Reason = $"{DescribeProgress(state, total)}{ExplainExhaustion(state, total)}",
-        };
+            return state with { Phase = SweepPhase.Stopped, Reason = progress };
+        }
+
+        return succeeded == 0 && state.Trials.LastOrDefault(trial => trial.Phase == TrialPhase.Failed) is { } failed
+            ? state with
+            {
+                Phase = SweepPhase.Failed,
+                Reason = $"{progress}; last failure: {failed.Reason}",
+            }
+            : state with
+            {
+                Phase = SweepPhase.Succeeded,
+                Reason = progress + ExplainExhaustion(state, total),
+            };
     }
 
     /// <summary>Explains why a sweep has fewer trials than its limit allows. Empty if the search can still find new settings.</summary>

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
@@ -27,6 +28,18 @@ public sealed class TriedCombinationsTests
             "6 succeeded of 6 trials: the searched values have no more combinations; to train the same settings again, add seed to the searched parameters",
             state.Reason
         );
+    }
+
+    [Fact]
+    public void A_failed_sweep_names_the_failure_instead_of_advising_more_seeds()
+    {
+        var spec = Few("random", [0.5], [1]);
+        spec.Limits.MaxTrials = 20;
+        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
+        var failure = Specs.Report(TrialPhase.Failed, state.Trials[0].Run) with { Reason = "no encoder" };
+        state = SweepPlan.Next(SweepPlan.ApplyReports(state, new Dictionary<int, TrialReport> { [0] = failure }));
+        Assert.Equal(SweepPhase.Failed, state.Phase);
+        Assert.EndsWith(failure.Reason, state.Reason, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -80,6 +80,40 @@ public sealed class OwnNetworksTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
+    public async Task Add_and_extend_check_the_data_and_the_networks_as_submit_does()
+    {
+        await using var scenario = new Scenario();
+        scenario.Environment["DIVCO_DATA"] = Path.Combine(scenario.Folder, "nowhere");
+        await scenario.Server("north", devices: 0);
+        await scenario.Submit(Searching("modes"), "--id", "own");
+
+        var network = await scenario.Run("add", "own", "model.latent_dim=100");
+        network.MustEndWith(2);
+        Assert.Contains("trial.model.generator", network.Errors);
+        string[][] changes =
+        [
+            ["add", "own", "dataset.name=fashion-mnist"],
+            ["extend", "own", scenario.Write("more.yaml", Searching("modes, fashion-mnist"))],
+        ];
+        foreach (var change in changes)
+        {
+            var data = await scenario.Run(change);
+            data.MustEndWith(1);
+            Assert.Contains("DIVCO_DATA", data.Errors);
+        }
+
+        static string Searching(string datasets) =>
+            Spec("generator.pt2", workers: 1)
+                .Replace("dataset: {name: modes}", "")
+                .Replace(", latent_dim: 10", "")
+                .Replace(
+                    "  trial:",
+                    $"  parameters: {{dataset.name: {{values: [{datasets}]}}, model.latent_dim: {{values: [10]}} }}\n  trial:"
+                );
+    }
+
+    [Fact]
     public async Task Validate_and_run_compare_them_with_the_trial_before_a_server_starts()
     {
         await using var scenario = new Scenario();

@@ -1,0 +1,135 @@
+using DivCo.Cluster.Commands;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Sweeps;
+using DivCo.Protocol;
+using DivCo.Protocol.Rules;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using Grpc.Core;
+
+namespace DivCo.Cluster.Server;
+
+/// <summary>The checks that a sweep must pass before it gets new trials, whether by submit, add or extend.</summary>
+internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
+{
+    /// <summary>The maximum number of data set variants that are checked before a sweep begins.</summary>
+    private const int MaxDatasets = 10_000;
+
+    /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
+    private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
+
+    /// <summary>Checks the settings, the caller's right to read the images, the data and the networks, in this order.</summary>
+    /// <param name="spec">The complete spec of the new trials.</param>
+    /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
+    /// <exception cref="RpcException">A check failed.</exception>
+    public async Task Check(SweepSpec spec, Sweep? existing, ServerCallContext context)
+    {
+        Refuse(SweepSpecRules.Check(spec));
+
+        // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
+        var isOwner = AccessGate.CallerOf(context.GetHttpContext()).IsOwner;
+        var admitted = existing is null ? [] : DatasetBounds.Check(existing.Spec, isOwner);
+        Refuse([.. DatasetBounds.Check(spec, isOwner).Except(admitted), .. FindMissingNetworks(spec)]);
+
+        var began = time.GetTimestamp();
+        await CheckData(spec, context.CancellationToken);
+        await CheckNetworks(spec, _checkTimeout - time.GetElapsedTime(began), context.CancellationToken);
+    }
+
+    private static void Refuse(IReadOnlyList<Violation> violations)
+    {
+        if (violations.Count > 0)
+        {
+            throw ApiErrors.InvalidSpec(violations);
+        }
+    }
+
+    private IEnumerable<Violation> FindMissingNetworks(SweepSpec spec) =>
+        from network in NetworkFields.ValuesIn(spec)
+        where !NetworkFields.IsHash(network.Value) || !File.Exists(options.NetworkFile(network.Value))
+        select new Violation(
+            network.Field,
+            $"this cluster has no network '{network.Value}'; submit the sweep with divco, which uploads its files, or call NetworkService.Upload"
+        );
+
+    /// <summary>
+    /// Reports a missing or damaged data set before any trial starts. If checking a large image folder takes too long, the trials report its errors
+    /// when they start. A gateway has no data sets, so it also leaves the check to the trials.
+    /// </summary>
+    private async Task CheckData(SweepSpec spec, CancellationToken call)
+    {
+        if (options.Role == ServerRole.Gateway)
+        {
+            return;
+        }
+
+        // The files don't depend on the image size, so check each folder only once, in the variant with the strictest requirements.
+        var sets = SweepDatasets
+            .List(spec, options.DataRoot)
+            .Take(MaxDatasets)
+            .OrderBy(set => (set.LoadSize ?? set.ImageSize) - set.ImageSize)
+            .DistinctBy(set => (set.Name, set.Path, set.Kind, set.Channels, set.Path is null ? set.ImageSize : 0));
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(call);
+        timeout.CancelAfter(_checkTimeout);
+        var ended = timeout.Token;
+        try
+        {
+            await Task.Run(
+                    () =>
+                    {
+                        foreach (var request in sets.TakeWhile(_ => !ended.IsCancellationRequested))
+                        {
+                            DatasetCatalog.Open(request);
+                        }
+                    },
+                    ended
+                )
+                .WaitAsync(_checkTimeout, time, call);
+        }
+        catch (DatasetException e)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message));
+        }
+        catch (TimeoutException) { }
+    }
+
+    /// <summary>
+    /// Reports networks that don't fit the sweep's trials before any trial starts. If the check takes longer than <paramref name="timeout"/>,
+    /// the trials report such networks when they start.
+    /// </summary>
+    private async Task CheckNetworks(SweepSpec spec, TimeSpan timeout, CancellationToken call)
+    {
+        var networks = NetworkFields.ValuesIn(spec).Select(network => network.Value).Distinct().ToList();
+        if (networks.Count == 0 || timeout <= TimeSpan.Zero)
+        {
+            return;
+        }
+
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(call);
+        limit.CancelAfter(timeout);
+        try
+        {
+            var found = await NetworkChecks.Run(
+                () =>
+                    NetworksCommand.CompareAsync(
+                        NetworkFields.ReplaceValues(spec, options.NetworkFile),
+                        options.DataRoot,
+                        limit.Token
+                    ),
+                limit.Token
+            );
+            Refuse([
+                .. found
+                    .Where(finding => finding.IsError)
+                    .Select(finding => new Violation(finding.Field, WithoutFiles(finding.Message))),
+            ]);
+        }
+        catch (OperationCanceledException) when (!call.IsCancellationRequested) { }
+
+        // The messages name the files by their hashes, which mean nothing to the caller.
+        string WithoutFiles(string message) =>
+            networks.Aggregate(message, (text, network) =>
+                text.Replace(Path.GetFileName(options.NetworkFile(network)), "the network", StringComparison.Ordinal)
+            );
+    }
+}
