@@ -244,10 +244,6 @@ internal static class CommandTree
                 Arguments.ServerPath,
             }.WithAction(invoke, VerifyCommand.RunAsync),
             new Command(
-                BenchCommand.Name,
-                "Benchmark this machine: all-reduce, training steps, scaling, checkpoints. Arguments are passed to divco-bench."
-            ).AllowingExtraArguments(),
-            new Command(
                 "certs",
                 "Create TLS certificates for a cluster: a certificate authority, and certificates for silos and the API."
             )
@@ -310,14 +306,8 @@ internal static class CommandTree
             ).WithAction(invoke, FieldCommands.SchemaAsync),
         };
 
-    public static async Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel)
-    {
-        var parsed = Parse(Build(new Invocation(terminal)), args);
-        var isBench =
-            parsed.CommandResult.Command.Name == BenchCommand.Name
-            && (parsed.Action is not GroupedHelp || BenchCommand.IsInstalled);
-        return isBench ? await BenchCommand.RunAsync(args, cancel) : await RunAsync(parsed, terminal, cancel);
-    }
+    public static Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel) =>
+        RunAsync(Parse(Build(new Invocation(terminal)), args), terminal, cancel);
 
     public static ParseResult Parse(Command root, string[] args) =>
         root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });

@@ -19,7 +19,7 @@ internal static class RootHelp
         ("Export results", ["export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "import", "schema"]),
         ("Servers", ["serve", "submit", "devices", "usage", "token", "certs", "restore"]),
-        ("This machine", ["verify", "bench", "completion"]),
+        ("This machine", ["verify", "completion"]),
     ];
 
     /// <summary>Maps words that users might type to the commands that they probably mean.</summary>
@@ -67,7 +67,6 @@ internal static class RootHelp
         ["quota"] = "usage",
         ["billing"] = "usage",
         ["estimate"] = "plan",
-        ["benchmark"] = "bench",
         ["test"] = "verify",
         ["fields"] = "explain",
         ["docs"] = "explain",

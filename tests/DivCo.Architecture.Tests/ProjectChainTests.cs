@@ -5,8 +5,7 @@ namespace DivCo.Architecture.Tests;
 
 /// <summary>
 /// References between projects. DivCo.Cluster references DivCo.Training, which references DivCo.Collectives, which references DivCo.Protocol.
-/// DivCo.Cli and DivCo.Board reference only DivCo.Protocol. DivCo.Cluster also references the board that it serves, and DivCo.Bench references
-/// DivCo.Cli and DivCo.Cluster.
+/// DivCo.Cli and DivCo.Board reference only DivCo.Protocol. DivCo.Cluster also references the board that it serves.
 /// </summary>
 public sealed class ProjectChainTests
 {
@@ -17,7 +16,6 @@ public sealed class ProjectChainTests
     [InlineData("DivCo.Cluster", "DivCo.Board DivCo.Training")]
     [InlineData("DivCo.Board", "DivCo.Protocol")]
     [InlineData("DivCo.Cli", "DivCo.Protocol")]
-    [InlineData("DivCo.Bench", "DivCo.Cli DivCo.Cluster")]
     public void A_project_references_the_next_of_the_chain_and_no_other(string project, string next)
     {
         var references = XDocument

@@ -27,10 +27,7 @@ public sealed class TorchBackendTests
     [InlineData("cuda")]
     public async Task No_other_project_references_libtorch(string backend)
     {
-        foreach (
-            var project in (string[])
-                ["DivCo.Protocol", "DivCo.Collectives", "DivCo.Cluster", "DivCo.Cli", "DivCo.Bench"]
-        )
+        foreach (var project in (string[])["DivCo.Protocol", "DivCo.Collectives", "DivCo.Cluster", "DivCo.Cli"])
         {
             var packages = await PackagesOf($"src/{project}/{project}.csproj", backend);
             Assert.DoesNotContain(packages, name => name.Contains("torch", StringComparison.OrdinalIgnoreCase));

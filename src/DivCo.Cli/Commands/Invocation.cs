@@ -75,5 +75,10 @@ internal static class CommandExtensions
 
     /// <summary>Returns the words of a command, such as <c>divco</c>, <c>checkpoints</c> and <c>list</c>.</summary>
     public static IEnumerable<string> Path(this CommandResult command) =>
-        command.Parent is CommandResult parent ? [.. parent.Path(), command.Command.Name] : ["divco"];
+        command switch
+        {
+            { Parent: CommandResult parent } => [.. parent.Path(), command.Command.Name],
+            { Command: RootCommand } => ["divco"],
+            _ => [command.Command.Name],
+        };
 }

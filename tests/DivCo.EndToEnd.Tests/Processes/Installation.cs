@@ -9,6 +9,8 @@ internal static class Installation
 
     public static string Server => Find("divco-server");
 
+    public static string Benchmarks => Fact("Benchmarks");
+
     public static string Repository => Fact("RepositoryFolder");
 
     public static string Find(string program)

@@ -9,17 +9,15 @@ public sealed class AllocatorTests
     private const string Devices = "--devices sim:1 --silo-port 0 --gateway-port 0 --exchange-port 0 --admin-port 0";
 
     [Theory]
-    [InlineData("divco-server", $"divco-server --api-port 0 {Devices}")]
-    [InlineData("divco-server", $"divco serve --api-port 0 {Devices}")]
-    [InlineData("divco-server", "divco run sweep.yaml --devices cpu:2")]
-    [InlineData("divco-server", "divco bench sweep --trials 10000")]
-    [InlineData("divco-bench", "divco-bench bench sweep --trials 10000")]
-    public async Task A_program_that_trains_has_the_settings(string trainer, string command)
+    [InlineData($"divco-server --api-port 0 {Devices}")]
+    [InlineData($"divco serve --api-port 0 {Devices}")]
+    [InlineData("divco run sweep.yaml --devices cpu:2")]
+    public async Task A_program_that_trains_has_the_settings(string command)
     {
         await using var scenario = new Scenario();
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 100_000));
         var process = Start(scenario, command);
-        await MustBecome(scenario, process, trainer, AllocatorSettings.Variables);
+        await MustBecome(scenario, process, "divco-server", AllocatorSettings.Variables);
     }
 
     [Fact]

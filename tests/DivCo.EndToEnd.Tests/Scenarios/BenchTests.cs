@@ -1,9 +1,10 @@
 using System.Text.Json;
+using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>
-/// Tests of <c>divco bench</c> with small sizes, which take little time. The tests
+/// Tests of <c>divco-bench</c> with small sizes, which take little time. The tests
 /// only check that all results exist, because their values depend on the machine.
 /// </summary>
 public sealed class BenchTests
@@ -19,8 +20,8 @@ public sealed class BenchTests
     public async Task All_reduces_are_measured_and_compared(string link, string transport)
     {
         await using var scenario = new Scenario();
-        var bench = await scenario.Run(
-            "bench",
+        var bench = await Run(
+            scenario,
             "allreduce",
             "--ranks",
             "2",
@@ -57,7 +58,7 @@ public sealed class BenchTests
     public async Task A_size_that_is_none_is_named()
     {
         await using var scenario = new Scenario();
-        var bench = await scenario.Run("bench", "allreduce", "--bytes", "7");
+        var bench = await Run(scenario, "allreduce", "--bytes", "7");
         Assert.Equal(2, bench.ExitCode);
         Assert.Contains("--bytes 7: must be a multiple of 4", bench.Errors, StringComparison.Ordinal);
     }
@@ -69,34 +70,31 @@ public sealed class BenchTests
         await using var scenario = new Scenario();
         var spec = scenario.Write("tiny.yaml", Specs.Tiny());
 
-        var step = await scenario.Run("bench", "step", spec, "--steps", "4", "--repeats", "1", "--output", "json");
+        var step = await Run(scenario, "step", spec, "--steps", "4", "--repeats", "1", "--output", "json");
         step.MustSucceed();
         Assert.True(step.Json.GetProperty("same_weights").GetBoolean());
         Positive(step.Json.GetProperty("step_seconds"));
         Positive(step.Json.GetProperty("references").GetProperty("bare_loop").GetProperty("step_seconds"));
         Positive(step.Json.GetProperty("step_to_bare"));
 
-        var scaling = await scenario.Run(
-            "bench",
-            "scaling",
-            spec,
-            "--steps",
-            "4",
-            "--repeats",
-            "1",
-            "--output",
-            "json"
-        );
+        var scaling = await Run(scenario, "scaling", spec, "--steps", "4", "--repeats", "1", "--output", "json");
         scaling.MustSucceed();
         var workers = scaling.Json.GetProperty("workers").EnumerateArray().ToList();
         Assert.Equal([1, 2], workers.Select(one => one.GetProperty("workers").GetInt32()));
         Assert.All(workers, one => Positive(one.GetProperty("speedup")));
         Assert.All(workers, one => Positive(one.GetProperty("unrelated_speedup")));
 
-        var checkpoint = await scenario.Run("bench", "checkpoint", spec, "--repeats", "1", "--output", "json");
+        var checkpoint = await Run(scenario, "checkpoint", spec, "--repeats", "1", "--output", "json");
         checkpoint.MustSucceed();
         Positive(checkpoint.Json.GetProperty("wait_seconds"));
         Positive(checkpoint.Json.GetProperty("references").GetProperty("durable_write").GetProperty("gib_s"));
+    }
+
+    private static async Task<CommandResult> Run(Scenario scenario, params string[] arguments)
+    {
+        var process = scenario.Start("divco-bench", Installation.Benchmarks, arguments);
+        var exitCode = await process.WaitForExit(Deadline.Training);
+        return new CommandResult(exitCode, process.Output.Text, process.Errors.Text);
     }
 
     private static void Positive(JsonElement spread)

@@ -5,7 +5,7 @@ using DivCo.Cli.Output;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco bench scaling</c>: measures how much faster a trial trains on more workers. The reference is the same number of independent processes,
+/// <c>divco-bench scaling</c>: measures how much faster a trial trains on more workers. The reference is the same number of independent processes,
 /// which train at the same time but exchange nothing. These processes compete for caches and memory just like the workers, so their speed is the best
 /// that the workers can reach.
 /// </summary>

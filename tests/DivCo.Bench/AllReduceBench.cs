@@ -6,7 +6,7 @@ using DivCo.Cli.Output;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco bench allreduce</c>: measures DivCo's all-reduce between threads or processes. For comparison, it also measures gloo (PyTorch's
+/// <c>divco-bench allreduce</c>: measures DivCo's all-reduce between threads or processes. For comparison, it also measures gloo (PyTorch's
 /// all-reduce), plain sockets and a memory copy of the same size. Each round measures all of them, so that other load on the machine affects them
 /// equally.
 /// </summary>

@@ -23,7 +23,7 @@ internal static class GlooReference
             return (null, "PyTorch isn't installed (on Debian: apt-get install python3-torch)");
         }
 
-        var script = Path.Combine(AppContext.BaseDirectory, "bench", Script);
+        var script = Path.Combine(AppContext.BaseDirectory, Script);
         var port = FreePort();
         var (processes, answers) = await BenchProcesses.StartAsync(
             ranks,

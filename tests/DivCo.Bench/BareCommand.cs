@@ -19,7 +19,7 @@ internal sealed record BareRound(
 );
 
 /// <summary>
-/// <c>divco-bench bench bare</c>: trains the first trial of a sweep without a cluster. It reads lines with two numbers from standard input. For "20 100",
+/// <c>divco-bench bare</c>: trains the first trial of a sweep without a cluster. It reads lines with two numbers from standard input. For "20 100",
 /// it starts the trial from the beginning, trains 20 steps to warm up, and measures the next 100. Then it prints a line of JSON with the measurements
 /// and the SHA-256 of the weights.
 /// </summary>

@@ -12,7 +12,7 @@ using Grpc.Core;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco bench sweep</c>: measures how much time the cluster adds to a sweep. The devices only pretend to train, so the duration of each trial is
+/// <c>divco-bench sweep</c>: measures how much time the cluster adds to a sweep. The devices only pretend to train, so the duration of each trial is
 /// known. Everything else is real, and the time that it takes is the cluster's overhead.
 /// </summary>
 internal static class SweepBench

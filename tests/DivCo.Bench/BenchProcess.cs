@@ -46,7 +46,7 @@ internal sealed class BenchProcess : IDisposable
 
     /// <summary>Starts another process of divco-bench.</summary>
     public static BenchProcess StartSelf(string name, params string[] arguments) =>
-        Start(name, Environment.ProcessPath!, ["bench", .. arguments]);
+        Start(name, Environment.ProcessPath!, arguments);
 
     public async Task SendAsync(string line, CancellationToken cancel)
     {

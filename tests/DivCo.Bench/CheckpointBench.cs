@@ -15,7 +15,7 @@ using DivCo.Training.Torch;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco bench checkpoint</c>: measures how long checkpoints block the training of a sweep's first trial. For comparison, it also copies the same
+/// <c>divco-bench checkpoint</c>: measures how long checkpoints block the training of a sweep's first trial. For comparison, it also copies the same
 /// number of bytes in memory, and writes them to disk.
 /// </summary>
 internal static class CheckpointBench

@@ -5,7 +5,7 @@ using DivCo.Cli.Output;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco bench step</c>: measures how much a cluster slows down training steps. Each round trains a trial twice: on a cluster with one worker, and
+/// <c>divco-bench step</c>: measures how much a cluster slows down training steps. Each round trains a trial twice: on a cluster with one worker, and
 /// without a cluster. Both must give the same weights. With <c>--beside</c>, each round also trains trials of other sweep files, without a cluster.
 /// </summary>
 internal static class StepBench

@@ -14,7 +14,7 @@ using Microsoft.Extensions.Logging;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco-bench bench rank</c>: one of the processes that <c>divco bench allreduce</c> starts. It runs a single rank, or all ranks as threads. It
+/// <c>divco-bench rank</c>: one of the processes that <c>divco-bench allreduce</c> starts. It runs a single rank, or all ranks as threads. It
 /// prints its address and reads the addresses of the other processes. Then it reads lines such as "allreduce 10", and prints the measurements.
 /// </summary>
 internal static class RankCommand

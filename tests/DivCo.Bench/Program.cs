@@ -1,0 +1,146 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using System.Runtime.InteropServices;
+using DivCo.Cli;
+using DivCo.Cli.Commands;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Verification;
+using DivCo.Protocol;
+
+namespace DivCo.Bench;
+
+/// <summary>
+/// <c>divco-bench</c>: measures the speed of DivCo on this machine, and compares it with references that it measures in the same run.
+/// </summary>
+internal static class Program
+{
+    public static async Task<int> Main(string[] args)
+    {
+        AllocatorSettings.RestartIfMissing();
+
+        using var cancel = new CancellationTokenSource();
+        var parent = GetParent();
+        void Cancel(PosixSignalContext signal)
+        {
+            signal.Cancel = true;
+            cancel.Cancel();
+        }
+
+        using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Cancel);
+        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Cancel);
+        using var orphaned = new Timer(
+            _ => EndWith(parent, cancel),
+            null,
+            TimeSpan.FromSeconds(1),
+            TimeSpan.FromSeconds(1)
+        );
+        var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
+        return (int)
+            await CommandTree.RunAsync(
+                CommandTree.Parse(Commands(new Invocation(terminal)), args),
+                terminal,
+                cancel.Token
+            );
+    }
+
+    private static Command Commands(Invocation invoke) =>
+        new("divco-bench", "Measure DivCo on this machine. Prints JSON, with references from the same run.")
+        {
+            new HelpOption(),
+            Arguments.Output,
+            new Command(
+                "allreduce",
+                "Measure all-reduces between threads or processes; references: gloo, plain sockets and a plain copy."
+            )
+            {
+                BenchOptions.Ranks,
+                BenchOptions.Bytes,
+                BenchOptions.Link,
+                BenchOptions.Transport,
+                BenchOptions.Repeats,
+            }.WithAction(invoke, AllReduceBench.RunAsync),
+            new Command(
+                "step",
+                "Measure the steps of a sweep's first trial on a cluster with one worker; reference: the same steps without a cluster."
+            )
+            {
+                Arguments.File,
+                BenchOptions.Beside,
+                VerifyArguments.Devices,
+                BenchOptions.Steps,
+                BenchOptions.Repeats,
+                Arguments.ServerPath,
+            }.WithAction(invoke, StepBench.RunAsync),
+            new Command(
+                "scaling",
+                "Measure steps on different numbers of workers; reference: the same number of independent processes."
+            )
+            {
+                Arguments.File,
+                BenchOptions.Workers,
+                VerifyArguments.Devices,
+                BenchOptions.Processes,
+                BenchOptions.Steps,
+                BenchOptions.Repeats,
+                Arguments.ServerPath,
+            }.WithAction(invoke, ScalingBench.RunAsync),
+            new Command(
+                "checkpoint",
+                "Measure how long checkpoints block the training; references: a plain copy and a plain durable write."
+            )
+            {
+                Arguments.File,
+                VerifyArguments.Devices,
+                BenchOptions.Repeats,
+            }.WithAction(invoke, CheckpointBench.RunAsync),
+            new Command(
+                "sweep",
+                "Measure a whole sweep of simulated trials on a real cluster; reference: the time of the trials alone."
+            )
+            {
+                BenchOptions.Trials,
+                BenchOptions.TrialMilliseconds,
+                BenchOptions.Slots,
+                BenchOptions.Reports,
+                BenchOptions.Kills,
+                Arguments.ServerPath,
+            }.WithAction(invoke, SweepBench.RunAsync),
+            new Command(RankCommand.Name, "Used by 'divco-bench allreduce': runs one of its processes.")
+            {
+                RankCommand.First,
+                RankCommand.RankCount,
+                BenchOptions.Ranks,
+                BenchOptions.Bytes,
+                BenchOptions.Transport,
+            }
+                .Hidden()
+                .WithAction(invoke, RankCommand.RunAsync),
+            new Command(BareCommand.Name, "Used by 'divco-bench step' and 'scaling': trains without a cluster.")
+            {
+                BareCommand.File,
+                BareCommand.Device,
+            }
+                .Hidden()
+                .WithAction(invoke, BareCommand.RunAsync),
+        };
+
+    private static Command Hidden(this Command command)
+    {
+        command.Hidden = true;
+        return command;
+    }
+
+    /// <summary>Ends the benchmark if the process that started it was killed.</summary>
+    private static void EndWith(int parent, CancellationTokenSource cancel)
+    {
+        if (GetParent() != parent)
+        {
+            cancel.Cancel();
+        }
+    }
+
+    [DllImport("libc", EntryPoint = "getppid")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static extern int GetParent();
+}
