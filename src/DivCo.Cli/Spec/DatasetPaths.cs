@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Spec;
 
@@ -10,26 +9,25 @@ namespace DivCo.Cli.Spec;
 /// </summary>
 internal static class DatasetPaths
 {
-    private const string Field = "dataset.path";
-
     /// <summary>
     /// Makes the paths of folders next to the sweep file absolute. Other relative paths stay as they are, because servers look for them in
     /// DIVCO_DATA.
     /// </summary>
-    public static void Resolve(SweepSpec spec, string file)
+    /// <returns>A warning for each folder that is both next to the sweep file and in DIVCO_DATA.</returns>
+    public static IReadOnlyList<Violation> Resolve(SweepSpec spec, string file)
     {
-        if (spec.Trial?.Dataset is { HasPath: true } dataset)
+        List<Violation> warnings = [];
+        DatasetFields.Replace(spec, (field, path) =>
         {
-            dataset.Path = Resolve(dataset.Path, file);
-        }
-
-        if (spec.Parameters.TryGetValue(Field, out var drawn))
-        {
-            foreach (var value in drawn.Values.Where(value => value.KindCase == Value.KindOneofCase.StringValue))
+            var resolved = Resolve(path, file);
+            if (resolved != path && FindInDataRoot(path) is { } other)
             {
-                value.StringValue = Resolve(value.StringValue, file);
+                warnings.Add(new(field, $"'{path}' means {resolved}, next to the sweep file; to use {other} in DIVCO_DATA instead, write its full path"));
             }
-        }
+
+            return resolved;
+        });
+        return warnings;
     }
 
     /// <summary>
@@ -55,20 +53,7 @@ internal static class DatasetPaths
             yield break;
         }
 
-        List<(string Field, string Path)> paths = [];
-        if (spec.Trial?.Dataset is { HasPath: true } dataset)
-        {
-            paths.Add(($"trial.{Field}", dataset.Path));
-        }
-
-        if (spec.Parameters.TryGetValue(Field, out var searched))
-        {
-            paths.AddRange(
-                searched.Values.Select((value, i) => ($"parameters.{Field}.values[{i}]", value.StringValue))
-            );
-        }
-
-        foreach (var (field, path) in paths.Where(one => !string.IsNullOrWhiteSpace(one.Path) && !Exists(one.Path)))
+        foreach (var (field, path) in DatasetFields.PathsIn(spec).Where(one => !string.IsNullOrWhiteSpace(one.Path) && !Exists(one.Path)))
         {
             yield return new Violation(
                 field,
@@ -80,10 +65,7 @@ internal static class DatasetPaths
     /// <summary>Returns whether an image folder exists on this machine.</summary>
     /// <param name="path">A path that <see cref="Resolve(SweepSpec, string)"/> has resolved.</param>
     public static bool Exists(string path) =>
-        Path.IsPathRooted(path)
-            ? Directory.Exists(path)
-            : Environment.GetEnvironmentVariable("DIVCO_DATA") is { Length: > 0 } root
-                && Directory.Exists(Path.Combine(root, path));
+        Path.IsPathRooted(path) ? Directory.Exists(path) : FindInDataRoot(path) is not null;
 
     private static string Resolve(string path, string file)
     {
@@ -104,13 +86,19 @@ internal static class DatasetPaths
     /// <summary>Returns the path by which servers on this machine find a folder. Null if the folder doesn't exist.</summary>
     private static string? Find(string path, string folder)
     {
-        var root = Environment.GetEnvironmentVariable("DIVCO_DATA");
-        if (Path.IsPathRooted(path) || (!string.IsNullOrEmpty(root) && Directory.Exists(Path.Combine(root, path))))
+        var beside = Path.GetFullPath(path, folder);
+        if (!Path.IsPathRooted(path) && Directory.Exists(beside) && beside != FindInDataRoot(path))
         {
-            return Directory.Exists(Path.Combine(root ?? "", path)) ? path : null;
+            return beside;
         }
 
-        var beside = Path.GetFullPath(path, folder);
-        return Directory.Exists(beside) ? beside : null;
+        return Exists(path) ? path : null;
     }
+
+    /// <summary>Returns the full path of a folder in DIVCO_DATA. Null if the folder doesn't exist.</summary>
+    private static string? FindInDataRoot(string path) =>
+        Environment.GetEnvironmentVariable("DIVCO_DATA") is { Length: > 0 } root
+        && Directory.Exists(Path.Combine(root, path))
+            ? Path.GetFullPath(Path.Combine(root, path))
+            : null;
 }

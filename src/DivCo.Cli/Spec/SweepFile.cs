@@ -99,11 +99,7 @@ internal sealed record SweepFile(
 
         var reader = new SpecReader(errors);
         ReadEnvelope(tree, spec, reader);
-        if (local)
-        {
-            DatasetPaths.Resolve(spec, path);
-        }
-
+        var ambiguous = local ? DatasetPaths.Resolve(spec, path) : [];
         spec = WithNetworks(spec, path, reader);
         errors.AddRange(
             SweepSpecRules
@@ -112,7 +108,7 @@ internal sealed record SweepFile(
                 .Select(violation => Locate(violation, reader.Places))
         );
         var warnings =
-            errors.Count > 0 ? [] : SweepSpecRules.Warnings(spec).Select(warning => Locate(warning, reader.Places));
+            errors.Count > 0 ? [] : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
         return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
     }
 

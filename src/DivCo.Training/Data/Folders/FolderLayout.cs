@@ -49,7 +49,6 @@ internal readonly record struct ImageFile(string Path, string? Target = null)
 internal abstract class LayoutReader
 {
     private const int DeepestWrapper = 4;
-    private const int DeepestImage = 16;
 
     protected LayoutReader(FolderTree root, DatasetRequest request)
     {
@@ -71,29 +70,19 @@ internal abstract class LayoutReader
     protected List<string> Remarks { get; } = [];
 
     /// <summary>Returns true if the folder contains an image, at any depth.</summary>
-    protected static bool HoldsImages(FolderTree folder, int depth = 0) =>
-        folder.Images.Any()
-        || (
-            depth < DeepestImage
-            && folder.Folders.Any(inner => (depth == 0 || !inner.IsLink) && HoldsImages(inner, depth + 1))
-        );
+    protected static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Any());
 
     /// <summary>Returns the images of a class or a domain, in ordinal order of their paths.</summary>
     /// <exception cref="DatasetException">The folder can't be read, or its images are in subfolders.</exception>
     protected IReadOnlyList<string> ImagesOf(FolderTree folder)
     {
-        if (folder.Fault is { } fault)
+        List<FolderTree> folders = Request.Subfolders ? [.. folder.WithSubfolders()] : [folder];
+        if (folders.Find(one => one.Fault is not null) is { } unreadable)
         {
-            throw Refusal($"{folder.Path} {fault}.");
+            throw Refusal($"{unreadable.Path} {unreadable.Fault}.");
         }
 
-        List<string> images = [.. folder.Images];
-        if (Request.Subfolders)
-        {
-            images.AddRange(folder.Folders.Where(inner => !inner.IsLink).SelectMany(ImagesOf));
-            images.Sort(StringComparer.Ordinal);
-        }
-
+        List<string> images = [.. folders.SelectMany(one => one.Images).Order(StringComparer.Ordinal)];
         if (images.Count > 0)
         {
             return images;

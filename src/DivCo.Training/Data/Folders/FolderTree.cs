@@ -21,11 +21,24 @@ internal sealed class FolderTree(string path)
     /// <summary>Reason why the folder can't be read. Null if it's readable.</summary>
     public string? Fault => _names.Value.Fault;
 
-    /// <summary>True if the folder is a symbolic link. Links inside a class aren't followed, because they could form a cycle.</summary>
-    public bool IsLink => new DirectoryInfo(path).LinkTarget is not null;
-
     /// <summary>Images directly in the folder.</summary>
     public IEnumerable<string> Images => Files.Where(FileKinds.IsImage);
+
+    /// <summary>Lists this folder and all folders below it. Follows links, but lists each folder only once, because links can form a cycle.</summary>
+    public IEnumerable<FolderTree> WithSubfolders()
+    {
+        HashSet<(ulong Device, ulong Inode)> seen = [];
+        Queue<FolderTree> next = new([this]);
+        while (next.TryDequeue(out var folder))
+        {
+            var version = FileVersion.Of(folder.Path);
+            if (version.Inode == 0 || seen.Add((version.Device, version.Inode)))
+            {
+                yield return folder;
+                folder.Folders.ToList().ForEach(next.Enqueue);
+            }
+        }
+    }
 
     private static Names Read(string path)
     {

@@ -7,7 +7,6 @@ namespace DivCo.Training.Data.Folders;
 public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOnlyList<string> Examples)
 {
     private const int MostExamples = 3;
-    private const int DeepestFolder = 16;
 
     public override string ToString()
     {
@@ -103,7 +102,7 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             return new Found(folder.Path, 1, "folder", "that can't be read");
         }
 
-        var images = CountImages(folder, depth: 0);
+        var images = folder.WithSubfolders().Sum(one => one.Images.Count());
         if (images == 0)
         {
             return new Found(folder.Path, 1, "folder", "without images");
@@ -113,12 +112,6 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             ? "in subfolders of a class (dataset.subfolders: true includes them)"
             : "in folders that belong to no class or split";
         return new Found(folder.Path, images, "image", reason);
-    }
-
-    private static int CountImages(FolderTree folder, int depth)
-    {
-        var inner = depth < DeepestFolder ? folder.Folders.Where(one => !one.IsLink) : [];
-        return folder.Images.Count() + inner.Sum(one => CountImages(one, depth + 1));
     }
 
     private sealed record Found(string Path, int Count, string What, string Reason);

@@ -51,8 +51,8 @@ internal static class ImageFolder
             : [FolderLayout.Read(new FolderTree(RootOf(request)), request).Parts.Count];
 
     /// <summary>
-    /// Returns a hash that changes if a file of the data set is added, removed or changed. It's computed from the files' names, lengths and
-    /// modification times, without reading the files.
+    /// Returns a hash that changes if a file of the data set is added, removed or changed. It's computed from the files' names and
+    /// versions, without reading the files.
     /// </summary>
     /// <exception cref="DatasetException">The folder is missing or has no images.</exception>
     public static string Fingerprint(DatasetRequest request)
@@ -68,10 +68,7 @@ internal static class ImageFolder
 
         foreach (var path in files.SelectMany(file => file.Paths))
         {
-            var file = new FileInfo(path);
-            hash.AppendData(
-                Encoding.UTF8.GetBytes($"{path}\0{(file.Exists ? file.Length : -1)}\0{file.LastWriteTimeUtc.Ticks}\n")
-            );
+            hash.AppendData(Encoding.UTF8.GetBytes($"{path}\0{FileVersion.Of(path)}\n"));
         }
 
         return Convert.ToHexStringLower(hash.GetHashAndReset());
