@@ -142,6 +142,11 @@ internal static class CheckpointOptions
         "part",
         "Part of the dataset for conditions that are images: test (default) or train"
     );
+    public static readonly Option<string?> Dataset = Text(
+        "--dataset",
+        "folder",
+        "Folder of the images that the trial was trained on (default: where its sweep has them)"
+    );
     public static readonly Option<string?> Samples = Text("--samples", "count", "Images to generate (default: 10000)");
     public static readonly Option<string?> Features = Text(
         "--features",

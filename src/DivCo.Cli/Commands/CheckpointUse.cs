@@ -23,6 +23,7 @@ internal static class CheckpointUse
                 CheckpointOptions.Latent,
                 CheckpointOptions.Seed,
                 CheckpointOptions.Split,
+                CheckpointOptions.Dataset,
                 CheckpointOptions.Directory,
             ],
             [CheckpointOptions.Input, CheckpointOptions.Condition],
@@ -42,6 +43,7 @@ internal static class CheckpointUse
                 CheckpointOptions.Samples,
                 CheckpointOptions.Features,
                 CheckpointOptions.Perceptual,
+                CheckpointOptions.Dataset,
                 CheckpointOptions.Seed,
             ],
             [CheckpointOptions.Metrics],
@@ -65,7 +67,12 @@ internal static class CheckpointUse
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
-            var folder = await GetFolderAsync(arguments.GetValue(Arguments.Checkpoint)!, temporary, arguments, cancel);
+            var (folder, original) = await GetFolderAsync(
+                arguments.GetValue(Arguments.Checkpoint)!,
+                temporary,
+                arguments,
+                cancel
+            );
             string[] given =
             [
                 .. options
@@ -78,6 +85,9 @@ internal static class CheckpointUse
                     (arguments.GetValue(list) ?? []).SelectMany(value => (string[])[list.Name, value])
                 ),
                 .. flags.Where(flag => arguments.GetValue(flag)).Select(flag => flag.Name),
+                .. original is not null && options.Contains(CheckpointOptions.Dataset)
+                    ? (string[])["--original", original]
+                    : [],
             ];
             return await OfflineServer.RunAsync(
                 executable,
@@ -100,7 +110,8 @@ internal static class CheckpointUse
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
     /// </summary>
-    private static async Task<string> GetFolderAsync(
+    /// <returns>The folder, and for a download its path on the server.</returns>
+    private static async Task<(string Folder, string? Original)> GetFolderAsync(
         string text,
         string temporary,
         ParseResult arguments,
@@ -109,7 +120,7 @@ internal static class CheckpointUse
     {
         if (Directory.Exists(text))
         {
-            return Path.GetFullPath(text);
+            return (Path.GetFullPath(text), null);
         }
 
         var (trial, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
@@ -128,7 +139,7 @@ internal static class CheckpointUse
         var chosen = Choose(all, trial, step);
         if (connection.IsFolder)
         {
-            return chosen.Path;
+            return (chosen.Path, null);
         }
 
         using var call = connection.Checkpoints.Download(
@@ -136,7 +147,7 @@ internal static class CheckpointUse
             cancellationToken: cancel
         );
         await Download.ToNewFolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
-        return Path.Combine(temporary, chosen.Name);
+        return (Path.Combine(temporary, chosen.Name), chosen.Path);
     }
 
     /// <param name="step">Step or name of the checkpoint. Null for the last checkpoint.</param>

@@ -22,7 +22,12 @@ internal static class DatasetPaths
             var resolved = Resolve(path, file);
             if (resolved != path && FindInDataRoot(path) is { } other)
             {
-                warnings.Add(new(field, $"'{path}' means {resolved}, next to the sweep file; to use {other} in DIVCO_DATA instead, write its full path"));
+                warnings.Add(
+                    new(
+                        field,
+                        $"'{path}' means {resolved}, next to the sweep file; to use {other} in DIVCO_DATA instead, write its full path"
+                    )
+                );
             }
 
             return resolved;
@@ -53,7 +58,11 @@ internal static class DatasetPaths
             yield break;
         }
 
-        foreach (var (field, path) in DatasetFields.PathsIn(spec).Where(one => !string.IsNullOrWhiteSpace(one.Path) && !Exists(one.Path)))
+        foreach (
+            var (field, path) in DatasetFields
+                .PathsIn(spec)
+                .Where(one => !string.IsNullOrWhiteSpace(one.Path) && !Exists(one.Path))
+        )
         {
             yield return new Violation(
                 field,

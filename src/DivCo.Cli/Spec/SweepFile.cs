@@ -108,7 +108,9 @@ internal sealed record SweepFile(
                 .Select(violation => Locate(violation, reader.Places))
         );
         var warnings =
-            errors.Count > 0 ? [] : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
+            errors.Count > 0
+                ? []
+                : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
         return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
     }
 

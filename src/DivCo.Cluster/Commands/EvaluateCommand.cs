@@ -57,6 +57,8 @@ internal static class EvaluateCommand
             _metrics,
             _seed,
             _real,
+            OfflineCommand.Dataset,
+            OfflineCommand.Original,
             _output,
         }.WithAction(Run);
 
@@ -73,7 +75,7 @@ internal static class EvaluateCommand
             Seed = parsed.GetValue(_seed),
         };
         ReportProgress("reading the checkpoint and the images of its data set");
-        var checkpoint = OfflineCheckpoint.Open(parsed.GetValue(_checkpoint)!);
+        var checkpoint = OfflineCommand.OpenWithImages(parsed, _checkpoint);
         var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var (training, test) = (
             checkpoint.OpenDataset(Split.Train, dataRoot),

@@ -69,6 +69,8 @@ internal static class GenerateCommand
             _seed,
             _split,
             _directory,
+            OfflineCommand.Dataset,
+            OfflineCommand.Original,
             _output,
         }.WithAction(Run);
 
@@ -76,7 +78,7 @@ internal static class GenerateCommand
     {
         var (count, walks) = (parsed.GetValue(_count), parsed.GetValue(_latent) == "walk");
         Check(parsed);
-        var checkpoint = OfflineCheckpoint.Open(parsed.GetValue(_checkpoint)!);
+        var checkpoint = OfflineCommand.OpenWithImages(parsed, _checkpoint);
         var given = parsed.GetValue(_inputs) is { Length: > 0 } inputs ? Read(checkpoint, inputs) : null;
         using var model = checkpoint.CreateModel(given?.Dataset ?? Data(checkpoint, parsed.GetValue(_split)!));
         var seed = parsed.GetValue(_seed) ?? checkpoint.Config.Seed;

@@ -21,6 +21,9 @@ internal sealed record OfflineCheckpoint(
     private const string TrialName = "trial.json";
     private const int MaxTrialBytes = 1 << 20;
 
+    private string Advice =>
+        Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
+
     /// <param name="path">Path of the checkpoint's folder.</param>
     /// <exception cref="OfflineException">The checkpoint can't be used. The message names the file, the problem and the solution.</exception>
     public static OfflineCheckpoint Open(string path)
@@ -80,6 +83,35 @@ internal sealed record OfflineCheckpoint(
         }
     }
 
+    /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
+    /// <param name="given">The folder that the user named. Null to look in the places that the checkpoint's sweep knows.</param>
+    /// <param name="original">Path of the checkpoint in the results, if this one is a download. Otherwise null.</param>
+    public OfflineCheckpoint LocateImages(string? given, string? original, string? dataRoot)
+    {
+        if (given is not null && Config.Dataset.Path is null)
+        {
+            throw new OfflineUsageException(
+                $"--dataset {given}: only for image folders, but the trial was trained on {Config.Dataset.Name}; remove the option"
+            );
+        }
+
+        try
+        {
+            var sweep = System.IO.Path.GetFullPath("../../../..", System.IO.Path.GetFullPath(original ?? Path));
+            var path = given is null
+                ? new DatasetPlaces(sweep).Locate(
+                    DatasetRequest.For(Config, Split.Train, dataRoot),
+                    Manifest.DatasetSha256
+                )
+                : System.IO.Path.GetFullPath(given);
+            return this with { Config = Config with { Dataset = Config.Dataset with { Path = path } } };
+        }
+        catch (DatasetException e)
+        {
+            throw new OfflineException(e.Message, e);
+        }
+    }
+
     /// <summary>
     /// Returns the names of the classes. If an earlier release wrote the checkpoint, the names come from the data set on this machine. Null if
     /// the names can't be found, or if the model has no classes.
@@ -111,11 +143,15 @@ internal sealed record OfflineCheckpoint(
             if (Manifest.DatasetSha256 is { } trainedOn && trainedOn != training.Sha256)
             {
                 throw new OfflineException(
-                    $"{Path} was trained on {training.Name} with SHA-256 {trainedOn}, but on this machine it has {training.Sha256}; set DIVCO_DATA to the data it was trained on"
+                    $"{Path} was trained on {training.Name} with SHA-256 {trainedOn}, but {Config.Dataset.Path ?? training.Name} has {training.Sha256}{Advice}"
                 );
             }
 
             return split == Split.Train ? training : DatasetCatalog.Open(Config, Split.Test, dataRoot);
+        }
+        catch (DatasetException e) when (!e.IsWithoutTestImages)
+        {
+            throw new OfflineException(e.Message.TrimEnd('.') + Advice, e);
         }
         catch (Exception e) when (e is DatasetException or TrainingConfigException)
         {

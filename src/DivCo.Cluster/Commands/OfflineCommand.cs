@@ -4,6 +4,7 @@ using System.Runtime.InteropServices;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Commands;
@@ -14,6 +15,12 @@ internal static class OfflineCommand
     private const int Interrupted = 130;
 
     private static readonly TimeSpan _shutdownTimeout = TimeSpan.FromSeconds(10);
+
+    public static Option<string?> Dataset { get; } =
+        new("--dataset") { Description = "Folder of the images, if they have moved" };
+
+    public static Option<string?> Original { get; } =
+        new("--original") { Description = "Path in the results from which the checkpoint was downloaded" };
 
     public static Argument<string> Checkpoint() => new("checkpoint") { Description = "Folder of a checkpoint" };
 
@@ -26,6 +33,16 @@ internal static class OfflineCommand
 
     public static Option<string> Output() =>
         new("--output") { DefaultValueFactory = _ => "text", Description = "text or json" };
+
+    /// <summary>Opens the checkpoint of a command that has the options <see cref="Dataset"/> and <see cref="Original"/>.</summary>
+    public static OfflineCheckpoint OpenWithImages(ParseResult parsed, Argument<string> checkpoint) =>
+        OfflineCheckpoint
+            .Open(parsed.GetValue(checkpoint)!)
+            .LocateImages(
+                parsed.GetValue(Dataset),
+                parsed.GetValue(Original),
+                Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable)
+            );
 
     /// <summary>Reads a trial as JSON from standard input.</summary>
     public static TrialSpec ReadTrial()

@@ -141,8 +141,5 @@ internal readonly record struct TrialFolders(string Root)
     /// <summary>Folder of the trial's logs, with a file for each server.</summary>
     public string Logs => Path.Combine(Root, "logs");
 
-    /// <summary>File that describes the trial's training data.</summary>
-    public string Dataset => Path.Combine(Root, "dataset.json");
-
     public string Metrics => Path.Combine(Root, "metrics.jsonl");
 }

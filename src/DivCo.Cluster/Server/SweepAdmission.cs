@@ -1,6 +1,7 @@
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
@@ -19,10 +20,12 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
     private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
 
     /// <summary>Checks the settings, the caller's right to read the images, the data and the networks, in this order.</summary>
+    /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
     /// <param name="spec">The complete spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
+    /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them.</returns>
     /// <exception cref="RpcException">A check failed.</exception>
-    public async Task Check(SweepSpec spec, Sweep? existing, ServerCallContext context)
+    public async Task<SweepSpec> Check(string id, SweepSpec spec, Sweep? existing, ServerCallContext context)
     {
         Refuse(SweepSpecRules.Check(spec));
 
@@ -31,9 +34,26 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         var admitted = existing is null ? [] : DatasetBounds.Check(existing.Spec, isOwner);
         Refuse([.. DatasetBounds.Check(spec, isOwner).Except(admitted), .. FindMissingNetworks(spec)]);
 
-        var began = time.GetTimestamp();
-        await CheckData(spec, context.CancellationToken);
-        await CheckNetworks(spec, _checkTimeout - time.GetElapsedTime(began), context.CancellationToken);
+        try
+        {
+            var (began, folder) = (time.GetTimestamp(), options.GetSweepFolder(id));
+            var places = new DatasetPlaces(folder);
+            await CheckData(
+                spec,
+                new DatasetRecord(folder, options.DataRoot),
+                places.FindMoved(spec),
+                context.CancellationToken
+            );
+
+            var located = spec.Clone();
+            DatasetFields.Replace(located, (_, path) => places.List(path, options.DataRoot)[0]);
+            await CheckNetworks(located, _checkTimeout - time.GetElapsedTime(began), context.CancellationToken);
+            return places.WithKnownPaths(spec);
+        }
+        catch (DatasetException e)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message));
+        }
     }
 
     private static void Refuse(IReadOnlyList<Violation> violations)
@@ -53,10 +73,16 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         );
 
     /// <summary>
-    /// Reports a missing or damaged data set before any trial starts. If checking a large image folder takes too long, the trials report its errors
+    /// Reports a missing, damaged or changed data set before any trial starts. If checking a large image folder takes too long, the trials report its errors
     /// when they start. A gateway has no data sets, so it also leaves the check to the trials.
     /// </summary>
-    private async Task CheckData(SweepSpec spec, CancellationToken call)
+    /// <param name="moved">The result of <see cref="DatasetPlaces.FindMoved"/>.</param>
+    private async Task CheckData(
+        SweepSpec spec,
+        DatasetRecord record,
+        IReadOnlyDictionary<string, string> moved,
+        CancellationToken call
+    )
     {
         if (options.Role == ServerRole.Gateway)
         {
@@ -79,16 +105,12 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
                     {
                         foreach (var request in sets.TakeWhile(_ => !ended.IsCancellationRequested))
                         {
-                            DatasetCatalog.Open(request);
+                            record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
                         }
                     },
                     ended
                 )
                 .WaitAsync(_checkTimeout, time, call);
-        }
-        catch (DatasetException e)
-        {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message));
         }
         catch (TimeoutException) { }
     }

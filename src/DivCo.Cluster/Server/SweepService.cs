@@ -33,7 +33,11 @@ internal sealed class SweepService(
             ]);
         }
 
-        await _admission.Check(spec, existing: null, context);
+        var id =
+            request.Id != ""
+                ? request.Id
+                : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
+        var known = await _admission.Check(id, spec, existing: null, context);
         if (spec.WarmStart is { } warm && await GetCoordinator(warm.Sweep).Get(withTrials: false) is null)
         {
             throw ApiErrors.InvalidSpec([
@@ -42,11 +46,7 @@ internal sealed class SweepService(
         }
 
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        var id =
-            request.Id != ""
-                ? request.Id
-                : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
-        var isTaken = await Submit(spec);
+        var isTaken = await Submit(known);
         if (!isTaken)
         {
             foreach (var earlier in SweepDefaults.ApplyEarlier(request.Spec!))
@@ -65,6 +65,12 @@ internal sealed class SweepService(
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, $"{reason}; choose another --id"));
         }
 
+        if (!known.Equals(spec))
+        {
+            await GetForChange(id, context); // only those who may change a sweep may say where its images are
+        }
+
+        SavePlaces(id, spec);
         return await Get(id);
 
         Task<bool> Submit(SweepSpec complete) =>
@@ -184,9 +190,15 @@ internal sealed class SweepService(
 
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        await _admission.Check(spec ?? sweep.Spec, sweep, context);
+        var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
+        SavePlaces(sweep.Id, spec ?? sweep.Spec);
         return await Change(sweep.Id, context, (coordinator, _) =>
-            coordinator.Extend(spec, request.MoreTrials, request.Limits, request.HasPriority ? request.Priority : null)
+            coordinator.Extend(
+                spec is null ? null : known,
+                request.MoreTrials,
+                request.Limits,
+                request.HasPriority ? request.Priority : null
+            )
         );
     }
 
@@ -198,7 +210,14 @@ internal sealed class SweepService(
         }
 
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        await _admission.Check(SweepExtension.Narrow(sweep.Spec, request.Parameters), sweep, context);
+        var spec = SweepExtension.Narrow(sweep.Spec, request.Parameters);
+        var known = await _admission.Check(sweep.Id, spec, sweep, context);
+        SavePlaces(sweep.Id, spec);
+        if (!known.Equals(spec))
+        {
+            request.Parameters[DatasetFields.Path] = known.Parameters[DatasetFields.Path].Values[0];
+        }
+
         return await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request));
     }
 
@@ -325,6 +344,8 @@ internal sealed class SweepService(
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
     }
+
+    private void SavePlaces(string id, SweepSpec given) => new DatasetPlaces(options.GetSweepFolder(id)).Save(given);
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
         await GetCoordinator(id).Get(withTrials) ?? throw ApiErrors.NotFound(id);

@@ -70,7 +70,7 @@ internal sealed class SweepReader(
             [
                 .. WithReports()
                     .Trials[index]
-                    .Checkpoints.Select(entry => SweepView.Create(new TrialId(id, index).ToString(), entry)),
+                    .Checkpoints.Select(entry => SweepView.Create(new TrialId(id, index), entry, options)),
             ]
             : null;
 

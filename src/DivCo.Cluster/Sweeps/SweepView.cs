@@ -121,12 +121,12 @@ internal static class SweepView
         };
     }
 
-    public static Checkpoint Create(string trialId, CheckpointEntry entry) =>
+    public static Checkpoint Create(TrialId id, CheckpointEntry entry, ServerOptions options) =>
         new()
         {
-            TrialId = trialId,
+            TrialId = id.ToString(),
             Name = entry.Name,
-            Path = entry.Path,
+            Path = Path.Combine(options.GetTrialFolders(id).Checkpoints, entry.Name),
             Step = entry.Step,
             Epoch = entry.Epoch,
             Metrics = { entry.Metrics },
@@ -147,7 +147,10 @@ internal static class SweepView
     {
         var view = CreateTrialSummary(sweep, state, trial, ranking, live, options);
         view.Devices.AddRange(trial.Devices);
-        view.Checkpoint = trial.Checkpoints.Count > 0 ? Create(view.Id, trial.Checkpoints[^1]) : null;
+        view.Checkpoint =
+            trial.Checkpoints.Count > 0
+                ? Create(new TrialId(sweep, trial.Index), trial.Checkpoints[^1], options)
+                : null;
         return view;
     }
 

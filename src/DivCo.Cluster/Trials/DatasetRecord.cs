@@ -1,77 +1,97 @@
-using System.Text.Json;
+using System.Security.Cryptography;
+using System.Text;
+using DivCo.Protocol.Rules;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// The file <c>dataset.json</c> of a trial, with the name and SHA-256 of the data set that the trial's first
-/// worker read. Each server reads the data set from its own disk, and different images would give a different
-/// model. So a worker with a different data set refuses to train, even after the trial was stopped and resumed.
+/// The record of a sweep's data: the SHA-256 of each data set, as the sweep first read it. Each server reads the data from its own disk, and users
+/// may change it at any time. Trials on different images can't be compared, so every reader of a sweep's data goes through this class.
 /// </summary>
-internal sealed record DatasetRecord(string Name, string Sha256)
+/// <param name="sweepFolder">The sweep's folder in the results. It needn't exist.</param>
+/// <param name="dataRoot">This server's folder of data sets. Null if it has none.</param>
+internal sealed class DatasetRecord(string sweepFolder, string? dataRoot)
 {
-    private const int MaxBytes = 4096;
-
-    private static readonly JsonSerializerOptions _json = new()
+    /// <summary>Opens the images of a trial, wherever they are now. The first reader records their hash.</summary>
+    /// <exception cref="DatasetException">The images can't be used, or aren't those of the sweep.</exception>
+    /// <exception cref="TrainingConfigException">The data set is of another kind than the trial's task needs.</exception>
+    public Dataset Open(TrainingConfig config, Split split)
     {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        WriteIndented = true,
-    };
+        var request = DatasetRequest.For(config, split, dataRoot);
+        var place = Locate(request);
+        var dataset = DatasetCatalog.Open(
+            config with
+            {
+                Dataset = config.Dataset with { Path = place },
+            },
+            split,
+            dataRoot
+        );
+        var recorded = Read(request)
+            ?? Write(request, new Entry(request.Name, request.Path, $"{split}", dataset.Sha256));
+        Compare(recorded, dataset, place);
+        return dataset;
+    }
 
-    /// <summary>Compares a data set with the trial's record, or creates the record if the trial has none.</summary>
-    /// <exception cref="DatasetException">
-    /// The data set isn't the one that the trial uses; the message names both hashes. Also thrown if the record can't be read.
-    /// </exception>
-    public static void Check(string path, Dataset dataset)
+    /// <summary>Checks that new trials would get the same training and test images as the sweep's other trials. Records nothing.</summary>
+    /// <param name="request">The training images of the new trials.</param>
+    /// <param name="knownAs">The path of the images in the sweep's spec, if the user has given a new one. Otherwise null.</param>
+    /// <exception cref="DatasetException">The images can't be used, or aren't those of the sweep.</exception>
+    public void Check(DatasetRequest request, string? knownAs)
     {
-        var mine = new DatasetRecord(dataset.Name, dataset.Sha256);
-        var recorded = Read(path) ?? Write(path, mine);
-        if (recorded != mine)
+        var training = request with { Path = knownAs ?? request.Path };
+        var test = training with { Split = Split.Test, Flip = false };
+        foreach (var known in Read(test) is null ? [training] : new[] { training, test })
+        {
+            var place = knownAs is null ? Locate(known) : request.Path;
+            Compare(Read(known), DatasetCatalog.Open(known with { Path = place }), place);
+        }
+    }
+
+    private string? Locate(DatasetRequest request) =>
+        new DatasetPlaces(sweepFolder).Locate(request, Read(request)?.Sha256);
+
+    private void Compare(Entry? recorded, Dataset found, string? place)
+    {
+        if (recorded is not null && recorded.Sha256 != found.Sha256)
         {
             throw new DatasetException(
-                $"dataset {mine.Name} has SHA-256 {mine.Sha256} on {Environment.MachineName}, but the trial trains on {recorded.Name} with SHA-256 {recorded.Sha256} ({path}); "
-                    + "give all servers the same files, or submit the sweep again to train on the new files."
+                $"{(place is null ? "dataset.name" : "dataset.path")}: the {recorded.Split.ToLowerInvariant()} images of {place ?? found.Name} have SHA-256 {found.Sha256} on {Environment.MachineName}, "
+                    + $"but sweep {Path.GetFileName(sweepFolder)} began with {recorded.Sha256}, and trials on different images can't be compared; "
+                    + "restore the images on every server, or submit the sweep under another id to train on the new ones"
             );
         }
     }
 
-    private static DatasetRecord? Read(string path)
-    {
-        try
-        {
-            return new FileInfo(path) is { Exists: true, Length: <= MaxBytes }
-                ? JsonSerializer.Deserialize<DatasetRecord>(File.ReadAllBytes(path), _json)
-                : null;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
-        {
-            throw new DatasetException(
-                $"cannot read {path}: {e.Message} This file stores the hash of the trial's data; delete it if you know that the data is unchanged.",
-                e
-            );
-        }
-    }
+    private Entry? Read(DatasetRequest request) => DatasetFile.Read<Entry>(FileOf(request));
 
-    /// <summary>Writes the record, unless another worker was faster. Returns the stored record.</summary>
-    private static DatasetRecord Write(string path, DatasetRecord mine)
+    /// <summary>Writes an entry, unless another worker was faster. Returns the stored entry.</summary>
+    private Entry Write(DatasetRequest request, Entry mine)
     {
-        var temporary = $"{path}.{Guid.NewGuid():N}";
         try
         {
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            File.WriteAllBytes(temporary, [.. JsonSerializer.SerializeToUtf8Bytes(mine, _json), (byte)'\n']);
-            File.Move(temporary, path, overwrite: false);
-        }
-        catch (IOException) when (File.Exists(path))
-        {
-            File.Delete(temporary);
+            DatasetFile.Write(FileOf(request), mine, overwrite: false);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Ignore the error. The first checkpoint will fail in the same way; the trial then reports the problem and waits.
-            return mine;
+            // If the disk is full, the first checkpoint will fail in the same way. The trial then reports the problem and waits.
         }
 
-        return Read(path) ?? mine;
+        return Read(request) ?? mine;
     }
+
+    /// <summary>Returns the file of a data set. Its name depends only on the settings that affect <see cref="Dataset.Sha256"/>.</summary>
+    private string FileOf(DatasetRequest request)
+    {
+        var settings =
+            request.Name == KnownDataset.ImageFolder
+                ? $"{request.Path}\n{request.Kind}\n{request.Subfolders}\n{request.IsReversed}"
+                : $"{request.Name}\n{request.ImageSize}\n{request.Channels}";
+        var key = SHA256.HashData(Encoding.UTF8.GetBytes($"{settings}\n{request.Split}"));
+        return DatasetFile.PathOf(sweepFolder, Convert.ToHexStringLower(key.AsSpan(0, 8)));
+    }
+
+    private sealed record Entry(string Name, string? Path, string Split, string Sha256);
 }

@@ -31,6 +31,10 @@ internal sealed class DeviceTrial(
         options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Checkpoints,
         time
     );
+    private readonly DatasetRecord _data = new(
+        options.GetSweepFolder(TrialId.Parse(ticket.TrialId).Sweep),
+        options.DataRoot
+    );
     private readonly OutputGate _output = new();
     private ActivationMemory _activations = Choice.Parse<ActivationMemory>(ticket.Resources.ActivationMemory);
     private TrainingReplica? _replica;
@@ -283,8 +287,7 @@ internal sealed class DeviceTrial(
         if (_replica is null)
         {
             var config = TrainingConfig.Parse(ticket.Trial, options.NetworkFile);
-            var dataset = DatasetCatalog.Open(config, Split.Train, options.DataRoot);
-            DatasetRecord.Check(options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Dataset, dataset);
+            var dataset = _data.Open(config, Split.Train);
             if (dataset.Skipped is { Count: > 0 } skipped)
             {
                 log.LogWarning(
@@ -309,7 +312,7 @@ internal sealed class DeviceTrial(
         {
             _evaluation = TrialEvaluation.Parse(
                 ticket.Trial,
-                () => DatasetCatalog.Open(config, Split.Test, options.DataRoot),
+                () => _data.Open(config, Split.Test),
                 options.FeatureNets
             );
         }

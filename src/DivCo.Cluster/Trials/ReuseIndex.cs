@@ -89,11 +89,6 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             List<MetricsLine> reports = [.. ResultReuse.SelectReports(order.Trial, lines, found.Step)];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
             CopyPictures(order.Trial, from.Samples, to.Samples, found.Step);
-            if (File.Exists(from.Dataset))
-            {
-                File.Copy(from.Dataset, to.Dataset, overwrite: true);
-            }
-
             return new ReusedResults(
                 found,
                 epoch,

@@ -195,7 +195,7 @@ internal sealed class ReuseSearch(
         {
             try
             {
-                return await grains.GetGrain<IWorkerGrain>(device.Id).Data(trial);
+                return await grains.GetGrain<IWorkerGrain>(device.Id).Data(id.Sweep, trial);
             }
             catch (TimeoutException)
             {

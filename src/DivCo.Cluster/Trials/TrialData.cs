@@ -20,13 +20,14 @@ public sealed record TrialData([property: Id(0)] string Train, [property: Id(1)]
     public bool? Crop { get; init; }
 
     /// <summary>Reads the images and returns their hashes. Null if the trial can't train on them; the trial itself then reports the reason.</summary>
-    internal static TrialData? Read(TrialSpec trial, ServerOptions options)
+    internal static TrialData? Read(string sweep, TrialSpec trial, ServerOptions options)
     {
+        var record = new DatasetRecord(options.GetSweepFolder(sweep), options.DataRoot);
         try
         {
             var config = TrainingConfig.Parse(trial, options.NetworkFile);
-            var train = DatasetCatalog.Open(config, Split.Train, options.DataRoot);
-            return new TrialData(train.Sha256, trial.Evaluation is null ? null : ReadTest(config, options))
+            var train = record.Open(config, Split.Train);
+            return new TrialData(train.Sha256, trial.Evaluation is null ? null : ReadTest(config, record))
             {
                 LoadSize = train.Preparation?.LoadSize,
                 Crop = train.Preparation?.Crop,
@@ -38,11 +39,11 @@ public sealed record TrialData([property: Id(0)] string Train, [property: Id(1)]
         }
     }
 
-    private static string? ReadTest(TrainingConfig config, ServerOptions options)
+    private static string? ReadTest(TrainingConfig config, DatasetRecord record)
     {
         try
         {
-            return DatasetCatalog.Open(config, Split.Test, options.DataRoot).Sha256;
+            return record.Open(config, Split.Test).Sha256;
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {

@@ -21,7 +21,8 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options) :
         return Task.CompletedTask;
     }
 
-    public Task<TrialData?> Data(TrialSpec trial) => Task.Run(() => TrialData.Read(trial, options));
+    public Task<TrialData?> Data(string sweep, TrialSpec trial) =>
+        Task.Run(() => TrialData.Read(sweep, trial, options));
 }
 
 /// <summary>
@@ -44,7 +45,7 @@ public interface IWorkerGrain : IGrainWithStringKey
     /// Null if the trial can't train there. Reading a large folder takes minutes.
     /// </summary>
     [AlwaysInterleave]
-    Task<TrialData?> Data(TrialSpec trial);
+    Task<TrialData?> Data(string sweep, TrialSpec trial);
 }
 
 /// <summary>A trial's right to use a device, and the spec to train.</summary>

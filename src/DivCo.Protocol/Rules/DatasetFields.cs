@@ -6,7 +6,7 @@ namespace DivCo.Protocol.Rules;
 /// <summary>The paths of a sweep's image folders, whether the sweep has one folder or searches several.</summary>
 public static class DatasetFields
 {
-    private const string Field = "dataset.path";
+    public const string Path = "dataset.path";
 
     /// <summary>Lists the paths in their order, each with the field that holds it.</summary>
     public static IReadOnlyList<(string Field, string Path)> PathsIn(SweepSpec spec)
@@ -26,14 +26,14 @@ public static class DatasetFields
     {
         if (spec.Trial?.Dataset is { HasPath: true } dataset)
         {
-            dataset.Path = replace($"trial.{Field}", dataset.Path);
+            dataset.Path = replace($"trial.{Path}", dataset.Path);
         }
 
-        foreach (var (i, value) in spec.Parameters.GetValueOrDefault(Field)?.Values.Index() ?? [])
+        foreach (var (i, value) in spec.Parameters.GetValueOrDefault(Path)?.Values.Index() ?? [])
         {
             if (value.KindCase == Value.KindOneofCase.StringValue)
             {
-                value.StringValue = replace($"parameters.{Field}.values[{i}]", value.StringValue);
+                value.StringValue = replace($"parameters.{Path}.values[{i}]", value.StringValue);
             }
         }
     }

@@ -1,31 +1,139 @@
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
+using DivCo.Protocol.Rules;
+using DivCo.Protocol.V1;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Export;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;
 
-public sealed class DatasetRecordTests
+/// <summary>Tests of how a sweep recognizes and finds its images.</summary>
+public sealed class DatasetRecordTests : IDisposable
 {
-    [Fact]
-    public void The_first_worker_records_the_data_and_one_with_other_data_is_refused()
+    private readonly TemporaryFolder _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [InlineData(Split.Train, "train")]
+    [InlineData(Split.Test, "test")]
+    public void After_the_first_worker_has_read_the_images_others_are_refused_for_any_trial(Split split, string part)
     {
-        using var folder = new TemporaryFolder();
-        var path = Path.Combine(folder.Path, "trials", "0", "dataset.json");
-        var (mine, other) = (
-            DatasetCatalog.Open("modes", Split.Train, 32, 1, null),
-            DatasetCatalog.Open("modes", Split.Train, 32, 3, null)
-        );
-        Parallel.For(0, 16, _ => DatasetRecord.Check(path, mine));
-        Assert.Equal([path], Directory.GetFiles(Path.GetDirectoryName(path)!));
-        var refusal = Assert.Throws<DatasetException>(() => DatasetRecord.Check(path, other));
-        Assert.All([mine.Sha256, other.Sha256, path], part =>
-            Assert.Contains(part, refusal.Message, StringComparison.Ordinal)
-        );
-        File.WriteAllText(path, "{");
+        var images = Draw("project/images", shade: 0);
+        var (record, config) = (Record("project"), Config(images));
+        Parallel.For(0, 16, _ => record.Open(config, split));
+        var first = record.Open(config, split).Sha256;
+        Assert.Single(Directory.GetFiles(At("project/results/x/datasets")));
+
+        DrawImage($"{images}/{part}/a/0.png", shade: 0.5f);
+        var larger = config with
+        {
+            Model = config.Model with { ImageSize = 64 },
+            Dataset = config.Dataset with { LoadSize = 64 },
+        };
         Assert.Contains(
-            path,
-            Assert.Throws<DatasetException>(() => DatasetRecord.Check(path, mine)).Message,
+            first,
+            Assert.Throws<DatasetException>(() => record.Open(larger, split)).Message,
             StringComparison.Ordinal
         );
+        Assert.Throws<DatasetException>(() =>
+            record.Check(DatasetRequest.For(config, Split.Train, null), knownAs: null)
+        );
     }
+
+    [Fact]
+    public void A_moved_project_finds_its_images_even_if_other_ones_take_their_old_place()
+    {
+        var images = Draw("project/images", shade: 0);
+        Places("project").Save(Spec(images));
+        var first = Record("project").Open(Config(images), Split.Train).Sha256;
+
+        Directory.Move(At("project"), At("moved"));
+        Assert.Equal(first, Record("moved").Open(Config(images), Split.Train).Sha256);
+        Draw("project/images", shade: 0.5f);
+        Assert.Equal(first, Record("moved").Open(Config(images), Split.Train).Sha256);
+    }
+
+    [Fact]
+    public void A_new_path_must_have_the_same_images_even_if_the_old_one_still_has_them()
+    {
+        var images = Draw("project/images", shade: 0);
+        Places("project").Save(Spec(images));
+        Record("project").Open(Config(images), Split.Train);
+
+        var (same, other) = (Draw("same", shade: 0), Draw("other", shade: 0.5f));
+        Assert.Equal(Spec(images), Places("project").WithKnownPaths(Spec(same)));
+        Record("project").Check(DatasetRequest.For(Config(same), Split.Train, null), knownAs: images);
+        Assert.Throws<DatasetException>(() =>
+            Record("project").Check(DatasetRequest.For(Config(other), Split.Train, null), knownAs: images)
+        );
+    }
+
+    [Fact]
+    public void Of_searched_folders_only_missing_ones_count_as_moved()
+    {
+        var (cats, dogs) = (Draw("old/cats", shade: 0), Draw("old/dogs", shade: 0.5f));
+        Places("project").Save(Spec(cats, dogs));
+        var given = Spec(At("new/birds"), At("new/dogs"), At("new/cats"));
+        Assert.Empty(Places("project").FindMoved(given));
+
+        Directory.Move(At("old"), At("new"));
+        Assert.Equal(Spec(At("new/birds"), dogs, cats), Places("project").WithKnownPaths(given));
+        Places("project").Save(given);
+        Assert.Equal([At("new/dogs")], Places("project").List(dogs, dataRoot: null));
+    }
+
+    [Fact]
+    public void A_damaged_record_is_named()
+    {
+        var config = Config(Draw("project/images", shade: 0));
+        Record("project").Open(config, Split.Train);
+        var file = Directory.GetFiles(At("project/results/x/datasets"))[0];
+        File.WriteAllText(file, "{}");
+        var refusal = Assert.Throws<DatasetException>(() => Record("project").Open(config, Split.Train));
+        Assert.Contains(file, refusal.Message, StringComparison.Ordinal);
+    }
+
+    private static SweepSpec Spec(params string[] paths)
+    {
+        var spec = new SweepSpec
+        {
+            Name = "x",
+            Trial = new TrialSpec { Dataset = new DatasetSpec { Name = "image-folder" } },
+        };
+        if (paths is [var only])
+        {
+            spec.Trial.Dataset.Path = only;
+        }
+        else
+        {
+            spec.Parameters["dataset.path"] = new ParameterSpec { Values = { paths.Select(Value.ForString) } };
+        }
+
+        return SweepDefaults.Apply(spec);
+    }
+
+    private static TrainingConfig Config(string path) =>
+        TrainingConfig.Parse(SweepDefaults.Resolve(Spec(path), []), sha256 => sha256);
+
+    private static void DrawImage(string path, float shade)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        File.WriteAllBytes(path, ImagePng.Encode(Enumerable.Repeat(shade, 64).ToArray(), 1, 8));
+    }
+
+    private string Draw(string folder, float shade)
+    {
+        DrawImage(At($"{folder}/train/a/0.png"), shade);
+        DrawImage(At($"{folder}/test/a/0.png"), shade);
+        return At(folder);
+    }
+
+    private string At(string path) => Path.Combine(_folder.Path, path);
+
+    private DatasetRecord Record(string project) => new(At($"{project}/results/x"), dataRoot: null);
+
+    private DatasetPlaces Places(string project) => new(At($"{project}/results/x"));
 }

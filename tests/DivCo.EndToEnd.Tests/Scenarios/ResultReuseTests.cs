@@ -1,6 +1,3 @@
-using System.Buffers.Binary;
-using System.IO.Compression;
-using System.Text;
 using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -15,7 +12,7 @@ public sealed class ResultReuseTests
         var images = Path.Combine(scenario.Folder, "images");
         for (var i = 0; i < 8; i++)
         {
-            WriteImage(Path.Combine(images, i < 4 ? "a" : "b", $"{i}.png"), (byte)(30 * i));
+            GreyPng.Write(Path.Combine(images, i < 4 ? "a" : "b", $"{i}.png"), (byte)(30 * i));
         }
 
         await scenario.Server("only", devices: 1);
@@ -45,7 +42,7 @@ public sealed class ResultReuseTests
         Assert.All(fresh.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
 
         // If one image differs, the trial is trained again.
-        WriteImage(Path.Combine(images, "b", "7.png"), 255);
+        GreyPng.Write(Path.Combine(images, "b", "7.png"), 255);
         var changed = await (await scenario.Submit(Spec(images, steps: 10), "--id", "changed")).WaitForSuccess();
         Assert.All(changed.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
         Assert.Empty(Table(changed).Intersect(Table(second)));
@@ -72,60 +69,4 @@ public sealed class ResultReuseTests
             .Replace("random", "grid")
             .Replace("{distribution: log_uniform, min: 0.1, max: 10}", "{values: [0.5, 1]}")
             .Replace("max_trials: 1", "max_trials: 2");
-
-    /// <summary>Writes a grey PNG of 32 x 32 pixels.</summary>
-    private static void WriteImage(string path, byte shade)
-    {
-        const int Size = 32;
-        var header = new byte[13];
-        BinaryPrimitives.WriteInt32BigEndian(header, Size);
-        BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(4), Size);
-        header[8] = 8; // bits per sample; the other fields are 0: grey, deflate, not interlaced
-        using var pixels = new MemoryStream();
-        using (var deflated = new ZLibStream(pixels, CompressionLevel.Fastest, leaveOpen: true))
-        {
-            for (var row = 0; row < Size; row++)
-            {
-                deflated.WriteByte(0); // filter type: none
-                deflated.Write([.. Enumerable.Range(0, Size).Select(column => (byte)(shade ^ (row * column)))]);
-            }
-        }
-
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        File.WriteAllBytes(
-            path,
-            [
-                137,
-                80,
-                78,
-                71,
-                13,
-                10,
-                26,
-                10,
-                .. Chunk("IHDR", header),
-                .. Chunk("IDAT", pixels.ToArray()),
-                .. Chunk("IEND", []),
-            ]
-        );
-    }
-
-    private static byte[] Chunk(string type, byte[] data)
-    {
-        byte[] content = [.. Encoding.ASCII.GetBytes(type), .. data];
-        var check = uint.MaxValue;
-        foreach (var one in content)
-        {
-            check ^= one;
-            for (var bit = 0; bit < 8; bit++)
-            {
-                check = (check >> 1) ^ (0xEDB88320 & (0 - (check & 1)));
-            }
-        }
-
-        var (length, sum) = (new byte[4], new byte[4]);
-        BinaryPrimitives.WriteInt32BigEndian(length, data.Length);
-        BinaryPrimitives.WriteUInt32BigEndian(sum, ~check);
-        return [.. length, .. content, .. sum];
-    }
 }

@@ -1,0 +1,65 @@
+using System.Text.Json;
+using DivCo.Training.Data;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>The small JSON files in a sweep's folder <c>datasets</c>, see <see cref="DatasetRecord"/> and <see cref="DatasetPlaces"/>.</summary>
+internal static class DatasetFile
+{
+    public const string Folder = "datasets";
+
+    private const int MaxBytes = 1 << 24;
+
+    private static readonly JsonSerializerOptions _json = new(JsonSerializerOptions.Strict)
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        WriteIndented = true,
+    };
+
+    public static string PathOf(string sweepFolder, string name) => Path.Combine(sweepFolder, Folder, $"{name}.json");
+
+    /// <summary>Reads a file. Null if it doesn't exist.</summary>
+    /// <exception cref="DatasetException">The file can't be read.</exception>
+    public static T? Read<T>(string path)
+        where T : class
+    {
+        try
+        {
+            return new FileInfo(path) switch
+            {
+                { Exists: false } => null,
+                { Length: > MaxBytes } => throw new IOException($"It has more than {MaxBytes} bytes."),
+                _ => JsonSerializer.Deserialize<T>(File.ReadAllBytes(path), _json),
+            };
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
+        {
+            throw new DatasetException(
+                $"cannot read {path}: {e.Message} This file describes the sweep's data; delete it if you know that the data is unchanged.",
+                e
+            );
+        }
+    }
+
+    /// <summary>Writes a file completely or not at all.</summary>
+    /// <exception cref="IOException">The file can't be written, or it exists and <paramref name="overwrite"/> is false.</exception>
+    public static void Write<T>(string path, T content, bool overwrite)
+    {
+        var temporary = $"{path}.{Guid.NewGuid():N}";
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        try
+        {
+            using (var file = File.Create(temporary))
+            {
+                file.Write([.. JsonSerializer.SerializeToUtf8Bytes(content, _json), (byte)'\n']);
+                file.Flush(flushToDisk: true);
+            }
+
+            File.Move(temporary, path, overwrite);
+        }
+        finally
+        {
+            File.Delete(temporary);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+using DivCo.Protocol.Rules;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>
+/// The places of a sweep's image folders. The sweep's spec keeps each <c>dataset.path</c> for ever, as the name of its images, so a move changes
+/// no trial. A place is only a hint: <see cref="DatasetRecord"/> recognizes the images by their content.
+/// </summary>
+/// <param name="sweepFolder">The sweep's folder in the results. It needn't exist.</param>
+/// <exception cref="DatasetException">The sweep's list of places can't be read.</exception>
+internal sealed class DatasetPlaces(string sweepFolder)
+{
+    private const string FileName = "places";
+
+    private readonly Place[] _places = DatasetFile.Read<Place[]>(DatasetFile.PathOf(sweepFolder, FileName)) ?? [];
+
+    /// <summary>
+    /// Finds the paths in a user's spec that stand for images which the sweep knows under another path. In a sweep with one folder, that's any other
+    /// path. In a sweep that searches folders, it's a path that replaces a missing folder with the same last name.
+    /// </summary>
+    /// <returns>The sweep's paths, by the user's paths.</returns>
+    public IReadOnlyDictionary<string, string> FindMoved(SweepSpec spec)
+    {
+        var given = DatasetFields.PathsIn(spec).Select(one => one.Path).Distinct().ToList();
+        var replaced = _places.Where(place => !given.Contains(place.Name)).ToList();
+        Dictionary<string, string> moved = [];
+        foreach (var path in given.Except(_places.Select(place => place.Name)))
+        {
+            var old = replaced.Find(place => place.Given == path)
+                ?? replaced.Find(place =>
+                    spec.Trial.Dataset?.Path == path
+                    || (LastName(place.Name) == LastName(path) && !Directory.Exists(place.Given))
+                );
+            if (old is not null)
+            {
+                replaced.Remove(old);
+                moved[path] = old.Name;
+            }
+        }
+
+        return moved;
+    }
+
+    /// <summary>Returns a copy of a user's spec with the paths under which the sweep knows its images.</summary>
+    public SweepSpec WithKnownPaths(SweepSpec spec)
+    {
+        var (known, moved) = (spec.Clone(), FindMoved(spec));
+        DatasetFields.Replace(known, (_, path) => moved.GetValueOrDefault(path, path));
+        return known;
+    }
+
+    /// <summary>Saves the places that a user's spec gives for new or moved images.</summary>
+    public void Save(SweepSpec spec)
+    {
+        var (places, moved) = (_places.ToList(), FindMoved(spec));
+        foreach (var (_, path) in DatasetFields.PathsIn(spec))
+        {
+            var name = moved.GetValueOrDefault(path, path);
+            var place = new Place(name, path, Path.IsPathRooted(path) ? Path.GetRelativePath(sweepFolder, path) : null);
+            var index = places.FindIndex(known => known.Name == name);
+            if (index < 0)
+            {
+                places.Add(place);
+            }
+            else if (name != path)
+            {
+                places[index] = place;
+            }
+        }
+
+        if (!places.SequenceEqual(_places))
+        {
+            DatasetFile.Write(DatasetFile.PathOf(sweepFolder, FileName), places, overwrite: true);
+        }
+    }
+
+    /// <summary>Lists the existing folders that may have the images of a path, the most likely first. If none exists, lists the missing one.</summary>
+    public IReadOnlyList<string> List(string name, string? dataRoot)
+    {
+        var place = Array.Find(_places, place => place.Name == name) ?? new Place(name, name, null);
+        var withSweep = place.FromSweep is { } relative ? Path.GetFullPath(relative, sweepFolder) : name;
+        return
+        [
+            .. new[] { place.Given, withSweep, name }
+                .Distinct()
+                .Where(path => Directory.Exists(Path.Combine(dataRoot ?? "", path)))
+                .DefaultIfEmpty(place.Given),
+        ];
+    }
+
+    /// <summary>Returns the path of the folder that has the images now, or else the most likely path. Null if the data set has no path.</summary>
+    /// <param name="sha256">Hash of the images. Null if it isn't known yet.</param>
+    public string? Locate(DatasetRequest request, string? sha256)
+    {
+        if (request.Path is null)
+        {
+            return null;
+        }
+
+        var paths = List(request.Path, request.DataRoot);
+        return paths.Count == 1 || sha256 is null ? paths[0] : paths.FirstOrDefault(HasImages, paths[0]);
+
+        bool HasImages(string path)
+        {
+            try
+            {
+                return DatasetCatalog.Open(request with { Path = path }).Sha256 == sha256;
+            }
+            catch (DatasetException)
+            {
+                return false;
+            }
+        }
+    }
+
+    private static string LastName(string path) => Path.GetFileName(Path.TrimEndingDirectorySeparator(path));
+
+    /// <param name="Name">The path in the sweep's spec.</param>
+    /// <param name="Given">The path that a user gave last.</param>
+    /// <param name="FromSweep">
+    /// The way from the sweep's folder to the images, which stays the same if both move together. Null for images in DIVCO_DATA.
+    /// </param>
+    private sealed record Place(string Name, string Given, string? FromSweep);
+}
