@@ -195,7 +195,7 @@ internal static class CommandTree
             }.WithAction(invoke, CheckpointUse.GenerateAsync),
             new Command(
                 "export",
-                "Export the networks of a checkpoint for PyTorch and ONNX, with a model card. The folder is ready for a model hub."
+                "Export the networks of a checkpoint for PyTorch and model hubs. For ONNX, run 'python -m divco.onnx' on the folder."
             )
             {
                 Arguments.Checkpoint,

@@ -13,7 +13,7 @@ internal static class ExportCommand
     private static readonly Option<string> _output = OfflineCommand.Output();
 
     public static Command Create() =>
-        new Command("export", "Write the networks of a checkpoint for PyTorch and ONNX, with a model card.")
+        new Command("export", "Write the networks of a checkpoint for PyTorch, with a model card.")
         {
             _checkpoint,
             _directory,

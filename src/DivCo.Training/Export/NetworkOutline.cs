@@ -21,7 +21,7 @@ internal static class NetworkOutline
             .DistinctBy(outline => outline.Name)
             .ToDictionary(outline => outline.Name, outline => outline.Bytes);
 
-    private static (string Name, ReadOnlyMemory<byte> Bytes) Read(string path)
+    public static (string Name, ReadOnlyMemory<byte> Bytes) Read(string path)
     {
         using var file = File.OpenRead(path);
         var sha256 = Convert.ToHexStringLower(SHA256.HashData(file));

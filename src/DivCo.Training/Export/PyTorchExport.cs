@@ -8,9 +8,9 @@ namespace DivCo.Training.Export;
 
 /// <summary>
 /// Exports a checkpoint for use outside of DivCo.Cluster. Each network becomes a safetensors file with the names of a PyTorch <c>state_dict</c>. The
-/// generator is also exported as a Python module and as an ONNX model, with a model card. If the generator originally came from PyTorch, the folder
-/// has only the safetensors files and a short README.md. The folder can be uploaded to a model hub as it is. The tensors are the same as in the
-/// checkpoint, because checkpoints and PyTorch use the same layout.
+/// generator is also exported as a Python module, with a model card. If the generator originally came from PyTorch, the folder has its graph and a
+/// short README.md instead. The folder can be uploaded to a model hub as it is. The tensors are the same as in the checkpoint, because checkpoints
+/// and PyTorch use the same layout.
 /// </summary>
 public static class PyTorchExport
 {
@@ -47,8 +47,12 @@ public static class PyTorchExport
         }
 
         var own = config.Model.Exported.Select(network => network.Name).ToList();
-        if (config.Model.Generator is not null)
+        if (config.Model.Generator is { } generator)
         {
+            File.WriteAllBytes(
+                Path.Combine(folder, Added("generator.graph.pt2")),
+                NetworkOutline.Read(generator).Bytes.Span
+            );
             File.WriteAllText(Path.Combine(folder, Added("README.md")), StateDictExport.Describe(snapshot.Step, own));
             return written;
         }
@@ -64,16 +68,6 @@ public static class PyTorchExport
             ClassesOf(config, snapshot),
             classNames
         );
-        KeyValuePair<string, string>[] metadata =
-        [
-            new("task", facts.Task),
-            new("class_names", JsonSerializer.Serialize(classNames ?? [])),
-        ];
-        foreach (var (name, content) in OnnxExport.Create(config, snapshot, facts.Classes, metadata))
-        {
-            File.WriteAllBytes(Path.Combine(folder, Added(name)), content);
-        }
-
         File.WriteAllText(Path.Combine(folder, Added("model.json")), JsonSerializer.Serialize(facts, _json) + "\n");
         File.WriteAllText(
             Path.Combine(folder, Added("config.json")),
@@ -175,7 +169,7 @@ internal static class ModelCard
             ---
             library_name: pytorch
             pipeline_tag: {(model.Classes is null ? "image-to-image" : "unconditional-image-generation")}
-            tags: [gan, image-generation, divco, onnx]
+            tags: [gan, image-generation, divco]
             ---
 
             # {Title(model)}
@@ -202,7 +196,7 @@ internal static class ModelCard
 
             ## ONNX
 
-            `{Onnx(model)}` runs without PyTorch:
+            `python -m divco.onnx .` writes `{Onnx(model)}`, with DivCo.Cluster's Python package. That file runs without PyTorch:
 
             ```python
             import numpy, onnxruntime

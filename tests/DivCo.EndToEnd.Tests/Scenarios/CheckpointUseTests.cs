@@ -113,7 +113,6 @@ public sealed class CheckpointUseTests
                 "README.md",
                 "config.json",
                 "discriminator.safetensors",
-                "generator.onnx",
                 "generator.py",
                 "generator.safetensors",
                 "model.json",

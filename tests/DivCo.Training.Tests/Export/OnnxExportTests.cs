@@ -1,106 +1,202 @@
-using DivCo.Training.Checkpoints;
+using System.Runtime.InteropServices;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
-using Microsoft.ML.OnnxRuntime;
-using Microsoft.ML.OnnxRuntime.Tensors;
 
 namespace DivCo.Training.Tests.Export;
 
-/// <summary>Tests that exported ONNX models generate the same images in ONNX Runtime as the trained model.</summary>
-public sealed class OnnxExportTests
+/// <summary>Tests that the models from <c>python -m divco.onnx</c> generate the same images in ONNX Runtime as the trained model.</summary>
+[Trait("speed", "long")]
+public sealed class OnnxExportTests : IDisposable
 {
-    private const int Count = 3;
+    private const int Count = 5;
+    private const string Convert = """runpy.run_module("divco.onnx", run_name="__main__")""";
+
+    /// <summary>The start of every script. <c>check</c> compares a model's images with ours, and <c>size_for</c> tries another size.</summary>
+    private static readonly string _prologue = $$"""
+        import runpy, sys, numpy, onnxruntime
+        sys.argv = ["divco.onnx", "."]
+        latents = numpy.fromfile("latents.bin", "float32").reshape({{Count}}, -1)
+        image = numpy.fromfile("image.bin", "float32").reshape(1, -1, 32, 32).repeat({{Count}}, 0)
+        labels = numpy.full({{Count}}, 2)
+
+        def check(file, **inputs):
+            found = onnxruntime.InferenceSession(file).run(["images"], inputs)[0]
+            expected = numpy.fromfile("expected.bin", "float32")
+            assert abs(expected).max() > 1e-3
+            numpy.testing.assert_allclose(found.ravel(), expected, rtol=0, atol=min(1e-4, 1e-3 * abs(expected).max()))
+
+        def size_for(file, height, width):
+            session = onnxruntime.InferenceSession(file)
+            shape = lambda axes: [{"rows": 1, "height": height, "width": width}.get(axis, axis) for axis in axes]
+            return session.run(None, {each.name: numpy.ones(shape(each.shape), "float32") for each in session.get_inputs()})[0].shape[2:]
+        """;
+
+    private readonly TemporaryFolder _export = new();
+
+    public OnnxExportTests() => Python.Require("torch", "onnx", "onnxscript", "onnxruntime", "safetensors");
+
+    public void Dispose() => _export.Dispose();
 
     [Theory]
     [InlineData(Norm.Batch)]
     [InlineData(Norm.Instance)]
     [InlineData(Norm.None)]
-    public void Models_of_classes_generate_the_same_images(Norm norm) =>
-        Check(TestTrials.Config(norm: norm), TestTrials.Modes, "generator.onnx", condition: 2);
-
-    [Fact]
-    public void Models_have_the_running_average_of_the_weights()
+    public void Models_of_classes_generate_the_same_images_from_the_average_of_the_weights(Norm norm)
     {
-        var config = TestTrials.Config();
-        config = config with { Optimizer = config.Optimizer with { Average = 0.3 } };
-        Check(config, TestTrials.Modes, "generator.onnx", condition: 2);
+        var config = TestTrials.Config(norm: norm);
+        Export(config with { Optimizer = config.Optimizer with { Average = 0.3 } }, TestTrials.Modes);
+        Run(Convert, """check("generator.onnx", latents=latents, labels=labels)""", ModelCardCode());
     }
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(3)]
-    public void Paired_models_generate_the_same_images(int channels)
+    [InlineData(3, 4, "image=image, latents=latents")]
+    [InlineData(1, 0, "image=image")]
+    public void Paired_models_generate_the_same_images_and_take_other_sizes(int channels, int latents, string inputs)
     {
-        var config = PairedTrials.Config();
-        Check(
+        var config = PairedTrials
+            .Config()
+            .With(PairedArchitecture.Pix2Pix)
+            .With(PairedEncoder.Generator)
+            .With(Terms.None);
+        Export(
             config with
             {
-                Model = config.Model with { Channels = channels },
+                Model = config.Model with { Channels = channels, LatentDim = latents },
             },
-            new WavePairs(channels, channels),
-            "generator.onnx",
-            condition: 1
+            new WavePairs(channels, channels)
+        );
+        Run(
+            Convert,
+            $"""check("generator.onnx", {inputs})""",
+            """assert size_for("generator.onnx", 32, 128) == (32, 128)""",
+            ModelCardCode()
         );
     }
 
     [Theory]
     [InlineData("a_to_b.onnx", 0)]
     [InlineData("b_to_a.onnx", 1)]
-    public void Unpaired_models_generate_the_same_images(string file, int domain) =>
-        Check(UnpairedTrials.Config(), UnpairedTrials.Waves, file, condition: domain * UnpairedTrials.Waves.CountA);
-
-    private static void Check(TrainingConfig config, Dataset dataset, string file, int condition)
+    public void Unpaired_models_generate_the_same_images_and_take_other_sizes(string file, int domain)
     {
-        using var replica = new TrainingReplica(config, dataset, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        Export(UnpairedTrials.Config(), UnpairedTrials.Waves, condition: domain * UnpairedTrials.Waves.CountA);
+        Run(
+            Convert,
+            $"""check("{file}", image=image, latents=latents)""",
+            $"""assert size_for("{file}", 8, 52) == (8, 52)""",
+            ModelCardCode()
+        );
+    }
 
-        // Change the running averages, so that they differ from the weights, as after some training steps.
-        var snapshot = copy.ToSnapshot();
-        snapshot = snapshot with { Weights = [.. snapshot.Weights.Select(HalveAverage)] };
-        using var export = new TemporaryFolder();
-        PyTorchExport.Write(config, snapshot, export);
+    // Between them, these have batch and instance norm, attention, dropout, embeddings, and inputs as maps of one pixel.
+    [Theory]
+    [InlineData("dropout.pt2", "latents=latents, labels=numpy.eye(4, dtype='float32')[labels]")]
+    [InlineData("dcgan-generator.pt2", "latents=latents, labels=numpy.eye(4, dtype='float32')[labels]")]
+    [InlineData("published-resnet-generator.pt2", "latents=latents, numbers=labels")]
+    [InlineData(
+        "published-maps-generator.pt2",
+        "latents=latents[..., None, None], labels=numpy.eye(4, dtype='float32')[labels][..., None, None]"
+    )]
+    public void Own_generators_of_classes_generate_the_same_images(string file, string inputs)
+    {
+        var config = TestTrials.Config();
+        Export(
+            config with
+            {
+                Model = config.Model with { Generator = ExportedNetworks.PathOf(file) },
+            },
+            TestTrials.Modes
+        );
+        Run(Convert, $"""check("generator.onnx", {inputs})""");
+    }
+
+    [Fact]
+    public void An_own_generator_of_convolutions_takes_other_sizes()
+    {
+        var config = ExportedTrainingTests.Translating(PairedTrials.Config()).With(Terms.None);
+        var unet = config.Model with
+        {
+            Generator = ExportedNetworks.PathOf("published-unet-generator.pt2"),
+            LatentDim = 0,
+        };
+        Export(config with { Model = unet }, PairedTrials.Waves);
+        Run(
+            Convert,
+            """check("generator.onnx", image=image)""",
+            """assert size_for("generator.onnx", 16, 40) == (16, 40)"""
+        );
+    }
+
+    [Fact]
+    public void An_own_generator_that_reads_sizes_takes_other_sizes_only_with_its_class()
+    {
+        const string Translator = """
+            import torch
+            from torch import nn
+
+            class Translator(nn.Module):
+                def __init__(self):
+                    super().__init__()
+                    self.net = nn.Sequential(nn.utils.parametrizations.spectral_norm(nn.Conv2d(4, 1, 3, 1, 1)), nn.BatchNorm2d(1), nn.Tanh())
+
+                def forward(self, image, latents):
+                    return self.net(torch.cat([image, latents[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
+
+            """;
+        using var source = new TemporaryFolder();
+        Python.Run(
+            source,
+            Translator
+                + """
+                from divco_export import save_network
+                torch.manual_seed(1)
+                save_network(Translator(), (torch.ones(2, 1, 32, 32), torch.ones(2, 3)), "translator.pt2")
+                """
+        );
+        var config = ExportedTrainingTests.Translating(PairedTrials.Config());
+        Export(
+            config with
+            {
+                Model = config.Model with { Generator = source.File("translator.pt2") },
+            },
+            PairedTrials.Waves
+        );
+        Run(
+            Translator,
+            "import divco.onnx",
+            """divco.onnx.export(".")""",
+            """check("generator.onnx", image=image, latents=latents)""",
+            """assert size_for("generator.onnx", 5, 7) == (32, 32)""",
+            """divco.onnx.export(".", Translator())""",
+            """check("generator.onnx", image=image, latents=latents)""",
+            """assert size_for("generator.onnx", 5, 7) == (5, 7)"""
+        );
+    }
+
+    /// <summary>Trains a few steps and exports the checkpoint. Also writes inputs, and the images that our model generates from them.</summary>
+    private void Export(TrainingConfig config, Dataset dataset, int condition = 2)
+    {
+        using var folder = new TrainingFolder { Data = dataset };
+        folder.Run(config with { Steps = 2 }, workers: 1);
+        var snapshot = folder.Checkpoints.Load(folder.Written[^1].Path, TrainingFolder.TrialHash);
+        PyTorchExport.Write(config, snapshot, _export);
         using var model = new TrainedModel(config, dataset, snapshot, "here", ComputeDevice.Cpu);
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(condition, Count);
-        var expected = generator.Generate(condition, latents);
+        Write("latents.bin", latents);
+        Write("image.bin", generator.ConditionImage(condition) ?? new float[32 * 32]);
+        Write("expected.bin", generator.Generate(condition, Count, latents));
 
-        using var session = new InferenceSession(export.File(file));
-        var inputs = new List<NamedOnnxValue>
-        {
-            NamedOnnxValue.CreateFromTensor("latents", new DenseTensor<float>(latents, [Count, generator.LatentDim])),
-        };
-        inputs.Add(
-            generator.ConditionImage(condition) is { } image
-                ? NamedOnnxValue.CreateFromTensor(
-                    "image",
-                    new DenseTensor<float>(
-                        Enumerable.Repeat(image, Count).SelectMany(values => values).ToArray(),
-                        [Count, generator.Channels, generator.ImageSize, generator.ImageSize]
-                    )
-                )
-                : NamedOnnxValue.CreateFromTensor(
-                    "labels",
-                    new DenseTensor<long>(Enumerable.Repeat((long)condition, Count).ToArray(), [Count])
-                )
-        );
-        using var results = session.Run(inputs);
-        var found = results[0].AsTensor<float>().ToArray();
-        Assert.Equal(expected.Length, found.Length);
-        Assert.Contains(expected, value => Math.Abs(value) > 1e-3);
-        Assert.True(expected.Zip(found, (one, other) => Math.Abs(one - other)).Max() <= 1e-4);
+        void Write(string file, float[] values) =>
+            File.WriteAllBytes(_export.File(file), MemoryMarshal.AsBytes(values.AsSpan()));
     }
 
-    private static TensorRecord HalveAverage(TensorRecord tensor) =>
-        tensor.Name.EndsWith(TrainingSnapshot.AverageSuffix, StringComparison.Ordinal)
-            ? tensor with
-            {
-                Values = tensor.Values.ToArray().Select(value => value / 2).ToArray(),
-            }
-            : tensor;
+    private string ModelCardCode() => File.ReadAllText(_export.File("README.md")).Split("```python")[2].Split("```")[0];
+
+    private void Run(params string[] statements) => Python.Run(_export, string.Join('\n', [_prologue, .. statements]));
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using DivCo.Training.Checkpoints;
@@ -19,15 +18,13 @@ namespace DivCo.Training.Tests.Export;
 [Trait("speed", "slow")]
 public sealed class PyTorchExportTests
 {
-    private static readonly Lazy<bool> _hasPyTorch = new(FindPyTorch);
-
     [Theory]
     [InlineData(Norm.Batch)]
     [InlineData(Norm.Instance)]
     [InlineData(Norm.None)]
     public void PyTorch_makes_the_same_images_from_classes(Norm norm)
     {
-        SkipWithoutPyTorch();
+        Python.Require("torch");
         using var folder = new TrainingFolder();
         var config = TestTrials.Config(norm: norm) with { Steps = 3, CheckpointEvery = 3 };
         folder.Run(config, workers: 1);
@@ -44,7 +41,7 @@ public sealed class PyTorchExportTests
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(2, 16);
         Write(export.File("latents.bin"), latents);
-        Python(
+        Python.Run(
             export,
             $$"""
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -61,7 +58,7 @@ public sealed class PyTorchExportTests
     [Fact]
     public void PyTorch_makes_the_same_images_from_images()
     {
-        SkipWithoutPyTorch();
+        Python.Require("torch");
         using var replica = new TrainingReplica(PairedTrials.Config(), PairedTrials.Waves, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
@@ -78,7 +75,7 @@ public sealed class PyTorchExportTests
         var latents = generator.RandomLatents(3, 16);
         Write(export.File("latents.bin"), latents);
         Write(export.File("input.bin"), generator.ConditionImage(3)!);
-        Python(
+        Python.Run(
             export,
             """
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -98,7 +95,7 @@ public sealed class PyTorchExportTests
     [MemberData(nameof(Tasks))]
     public void The_code_of_the_model_card_runs_as_it_stands(string task)
     {
-        SkipWithoutPyTorch();
+        Python.Require("torch");
         using var tree = new ImageTree();
         var (config, dataset) = task switch
         {
@@ -124,7 +121,7 @@ public sealed class PyTorchExportTests
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, (dataset as LabelledImages)?.ClassNames);
         var card = File.ReadAllText(export.File("README.md"));
-        Python(
+        Python.Run(
             export,
             card.Split("```python")[1].Split("```")[0]
                 + $"\nassert images.shape == (4, {config.Model.Channels}, 32, 32), images.shape\n"
@@ -165,14 +162,7 @@ public sealed class PyTorchExportTests
         copy.CopyFrom(replica.State);
         using var export = new TemporaryFolder();
         var files = PyTorchExport.Write(config, copy.ToSnapshot(), export);
-        string[] expected =
-        [
-            "generator.safetensors",
-            "generator.py",
-            "generator.onnx",
-            "discriminator.safetensors",
-            "README.md",
-        ];
+        string[] expected = ["generator.safetensors", "generator.py", "discriminator.safetensors", "README.md"];
         Assert.Empty(expected.Except(files));
 
         // The discriminator's tensors keep the names from the user's PyTorch class.
@@ -232,34 +222,4 @@ public sealed class PyTorchExportTests
 
     private static void Write(string path, float[] values) =>
         File.WriteAllBytes(path, MemoryMarshal.AsBytes(values.AsSpan()).ToArray());
-
-    private static void SkipWithoutPyTorch() =>
-        Assert.SkipUnless(_hasPyTorch.Value, "PyTorch for Python is not installed: apt-get install python3-torch");
-
-    private static bool FindPyTorch()
-    {
-        using var process = Process.Start(
-            new ProcessStartInfo("/usr/bin/env", ["/usr/bin/python3", "-c", "import torch"])
-            {
-                RedirectStandardError = true,
-            }
-        )!;
-        process.WaitForExit();
-        return process.ExitCode == 0;
-    }
-
-    private static void Python(TemporaryFolder folder, string script)
-    {
-        File.WriteAllText(folder.File("run.py"), script);
-        using var process = Process.Start(
-            new ProcessStartInfo("/usr/bin/python3", ["run.py"])
-            {
-                WorkingDirectory = folder.Path,
-                RedirectStandardError = true,
-            }
-        )!;
-        var error = process.StandardError.ReadToEnd();
-        process.WaitForExit();
-        Assert.True(process.ExitCode == 0, error);
-    }
 }

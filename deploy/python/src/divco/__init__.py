@@ -8,6 +8,13 @@
     sweep.history(0)["loss_g"].plot()
     sweep.picture(0)
 """
-from .client import Checkpoint, Client, Picture, Sweep
-
 __all__ = ["Checkpoint", "Client", "Picture", "Sweep"]
+
+
+def __getattr__(name):
+    """Imports the client on first use, so that the modules for PyTorch work without gRPC and the generated code."""
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from . import client
+
+    return getattr(client, name)
