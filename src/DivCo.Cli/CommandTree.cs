@@ -220,10 +220,6 @@ internal static class CommandTree
             {
                 Arguments.Here,
                 Arguments.ServerPath,
-                new Command("clear", "Release a device from quarantine.") { Arguments.Device }.WithAction(
-                    invoke,
-                    DeviceCommands.ClearAsync
-                ),
             }.WithAction(invoke, DeviceCommands.ListAsync),
             new Command("usage", "Show how many device-hours each team, owner or sweep used, including deleted sweeps.")
             {

@@ -37,7 +37,6 @@ internal static class ClusterTelemetry
         ("succeeded", "completed"),
         ("stopped", "asked"),
         ("failed", "failures"),
-        ("failed", "audit"),
     ];
 
     /// <summary>Values of the tag divco.cause: the reason why a trial's workers were regrouped. Each new group starts a new quorum epoch.</summary>
@@ -46,7 +45,6 @@ internal static class ClusterTelemetry
         "first",
         "failed",
         "lost",
-        "audit",
         "peer_lost",
         "silent",
         "sync_timeout",

@@ -217,14 +217,9 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
             return;
         }
 
-        if (sum is not null && (channel.Size > 1 || channel.Fault is not null))
+        if (sum is not null && channel.Size > 1)
         {
             sum = EnsureOwned(sum);
-        }
-
-        if (sum is not null && channel.Fault is { } fault)
-        {
-            fault.FlipSum(channel.Device, operation, _layout.RangeOf(chunk), sum.As<T>());
         }
 
         sum?.AddReferences(channel.Size - 1);

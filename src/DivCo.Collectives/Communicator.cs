@@ -28,14 +28,12 @@ public sealed partial class Communicator : IDisposable
     private bool _disposed;
 
     /// <param name="memory">Shared memory that peers on the same host may read. Null if there is none.</param>
-    /// <param name="fault">Fault injection for tests: a bit to flip.</param>
     /// <param name="kill">Fault injection for tests: the moment at which this process kills itself.</param>
     internal Communicator(
         Mailbox mailbox,
         IPeerLink?[] links,
         ExchangeTimeouts timeouts,
         MappedMemory? memory,
-        BitFlip? fault = null,
         ScriptedKill? kill = null
     )
     {
@@ -44,7 +42,7 @@ public sealed partial class Communicator : IDisposable
         _links = links;
         _timeouts = timeouts;
         IsOneProcess = Array.TrueForAll(links, link => link is null or LocalPeerLink);
-        _channel = new PeerChannel(mailbox, links, memory) { Fault = fault, Kill = kill };
+        _channel = new PeerChannel(mailbox, links, memory) { Kill = kill };
         _linkTags = Array.ConvertAll(links, link => ExchangeTelemetry.CreateLinkTag(link?.Name ?? ""));
     }
 
@@ -69,9 +67,6 @@ public sealed partial class Communicator : IDisposable
     /// True to record a tracing span for each collective, as a child of the current span. Callers enable this for a sample of the steps.
     /// </summary>
     public bool IsTraced { get; set; }
-
-    /// <summary>Fault injection for tests; null in production.</summary>
-    public BitFlip? Fault => _channel.Fault;
 
     /// <summary>Fault injection for tests; null in production.</summary>
     public ScriptedKill? Kill => _channel.Kill;
@@ -147,6 +142,24 @@ public sealed partial class Communicator : IDisposable
         return Run(Collective.GatherSlices, operation, () => gather.Run(ownRows));
     }
 
+    /// <summary>Sends this rank's record, a sequence of bytes, to all ranks. Returns the records of all ranks.</summary>
+    /// <param name="operation">Identifies the collective. Must be greater than in the previous call.</param>
+    /// <param name="own">The record of this rank.</param>
+    /// <param name="lengthOf">
+    /// Returns the length in bytes of a rank's record. Must give the same results on all ranks. An empty record isn't sent.
+    /// </param>
+    /// <returns>The records by rank.</returns>
+    /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
+    /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
+    /// <exception cref="ArgumentException">The record has the wrong length.</exception>
+    public IReadOnlyList<byte[]> GatherRecords(Operation operation, ReadOnlyMemory<byte> own, Func<int, int> lengthOf)
+    {
+        ArgumentNullException.ThrowIfNull(lengthOf);
+        var gather = new RecordGather(_channel, lengthOf);
+        gather.Check(own.Span);
+        return Run(Collective.GatherRecords, operation, () => gather.Run(own.Span));
+    }
+
     /// <summary>
     /// Leaves the quorum, and waits until peers have received all sent messages, for at most <see cref="ExchangeTimeouts.Flush"/>.
     /// After a failed or cancelled call, unsent messages are dropped and the peers receive the reason immediately.
@@ -182,6 +195,35 @@ public sealed partial class Communicator : IDisposable
 
     private static string Describe(Exception exception) =>
         exception is OperationCanceledException ? "it was cancelled." : exception.Message;
+
+    private TResult Run<TResult>(Collective kind, Operation operation, Func<TResult> collective)
+    {
+        Begin(kind, operation);
+        try
+        {
+            var result = collective();
+            End(kind);
+            return result;
+        }
+        catch (Exception exception)
+        {
+            Fail(exception);
+            throw;
+        }
+    }
+
+    private void CheckShards<T>(ShardStack<T> own, int totalShards)
+        where T : unmanaged, INumber<T>
+    {
+        var range = ShardRanges.For(totalShards, Size, Rank);
+        if (own.Range.Count != range.Count || (range.Count > 0 && own.Range != range))
+        {
+            throw new ArgumentException(
+                $"own: expected {range} of {totalShards} for rank {Rank} of {Size}, found {own.Range}.",
+                nameof(own)
+            );
+        }
+    }
 
     private void Fail(Exception exception)
     {

@@ -24,9 +24,6 @@ public sealed class ExchangeHub
     /// <summary>Maximum number of streams that wait for the receiving rank to join.</summary>
     public int MaxParkedStreams { get; init; } = 256;
 
-    /// <summary>Fault injection for tests; null in production.</summary>
-    public BitFlip? Fault { get; init; }
-
     /// <summary>The TLS options. If null, connections to https addresses fail.</summary>
     public ExchangeTls? Tls { get; init; }
 
@@ -137,7 +134,7 @@ public sealed class ExchangeHub
             }
         }
 
-        return new Communicator(mailboxes[rank], links, timeouts, memory, Fault, Kill);
+        return new Communicator(mailboxes[rank], links, timeouts, memory, Kill);
     }
 
     /// <summary>

@@ -29,7 +29,6 @@ public static class GradientExchangeHosting
     {
         services.TryAddSingleton(provider => new ExchangeHub
         {
-            Fault = BitFlip.FromEnvironment(),
             Kill = ScriptedKill.FromEnvironment(),
             Tls = provider.GetService<ExchangeTls>(),
             Key = provider.GetService<ExchangeKey>(),
@@ -60,14 +59,6 @@ public static class GradientExchangeHosting
             endpoints.ServiceProvider.GetRequiredService<ExchangeHub>(),
             endpoints.ServiceProvider.GetRequiredService<ILogger<ExchangeHub>>()
         );
-        if (hub.Fault is { } fault)
-        {
-            log.LogWarning(
-                "{Variable} is set: this process will corrupt its results on purpose ({Fault}); unset it except in tests",
-                BitFlip.Variable,
-                fault
-            );
-        }
 
         if (hub.Kill is { } kill)
         {

@@ -47,25 +47,11 @@ internal sealed class SliceGather(PeerChannel channel, ShardGrid grid, Func<int,
             _own.Count == 0
                 ? []
                 : Enumerable.Range(grid.SliceOf(_own.Start), grid.SliceOf(_own.End - 1) - grid.SliceOf(_own.Start) + 1);
-        return Run(ownRows, slices.Select(slice => (slice, (IReadOnlyList<int>)HoldersOf(slice))));
-    }
-
-    /// <summary>Sends the feature rows of each slice to the ranks that need them.</summary>
-    /// <param name="slices">The slices that this rank sends or receives, in order, each with the ranks that need its rows.</param>
-    public IReadOnlyDictionary<int, float[]> Run(
-        IReadOnlyDictionary<int, float[]> ownRows,
-        IEnumerable<(int Slice, IReadOnlyList<int> Readers)> slices
-    )
-    {
         var rows = new Dictionary<int, float[]>(ownRows);
-        foreach (var (slice, readers) in slices)
+        foreach (var slice in slices)
         {
-            if (readers.Contains(channel.Rank))
-            {
-                ExpectOthersOf(slice, rows);
-            }
-
-            SendOwnOf(slice, ownRows, readers);
+            ExpectOthersOf(slice, rows);
+            SendOwnOf(slice, ownRows);
         }
 
         while (channel.IsWaiting)
@@ -113,10 +99,10 @@ internal sealed class SliceGather(PeerChannel channel, ShardGrid grid, Func<int,
         return [.. Enumerable.Range(first, OwnerOf(shards.End - 1) - first + 1)];
     }
 
-    private void SendOwnOf(int slice, IReadOnlyDictionary<int, float[]> ownRows, IReadOnlyList<int> readers)
+    private void SendOwnOf(int slice, IReadOnlyDictionary<int, float[]> ownRows)
     {
         var shards = grid.Slice(slice);
-        var peers = readers.Where(rank => rank != channel.Rank).ToArray();
+        var peers = HoldersOf(slice).Where(rank => rank != channel.Rank).ToArray();
         if (peers.Length == 0)
         {
             return;

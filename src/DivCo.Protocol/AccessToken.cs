@@ -100,6 +100,6 @@ public enum AccessRole
     /// <summary>May also submit sweeps, and change, stop and delete their own sweeps.</summary>
     Submitter,
 
-    /// <summary>May also change the sweeps of other users, and the cluster itself: for example, release a device from quarantine.</summary>
+    /// <summary>May also change the sweeps of other users.</summary>
     Operator,
 }

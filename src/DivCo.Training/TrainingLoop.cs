@@ -12,7 +12,7 @@ namespace DivCo.Training;
 /// additions depends only on the trial. So a run may end after any update, and a run with other ranks can continue from there.
 /// </summary>
 /// <remarks>
-/// After <see cref="PeerLostException"/>, <see cref="AuditException"/> and <see cref="OperationCanceledException"/>, the replica has the state after
+/// After <see cref="PeerLostException"/> and <see cref="OperationCanceledException"/>, the replica has the state after
 /// its last complete update. The interrupted update changed nothing and can be repeated. After any other exception, the replica must be discarded.
 /// <para>
 /// If the trial is evaluated, each run loads the networks for the evaluation before its first step. If the classifier is missing among them, the run
@@ -27,9 +27,6 @@ public static class TrainingLoop
 {
     /// <returns>The outcome, after the last step or a requested stop. A checkpoint of that step is saved before the method returns.</returns>
     /// <exception cref="PeerLostException">The connection to another rank is lost.</exception>
-    /// <exception cref="AuditException">
-    /// Devices got different results from the same input. Every rank throws this exception at the same update.
-    /// </exception>
     /// <exception cref="DivergedException">A loss is no longer finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="Checkpoints.CheckpointException">
@@ -41,9 +38,8 @@ public static class TrainingLoop
         TorchRuntime.EnterThread();
         var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
         var task = state.Task;
-        var audit = AuditSampler.Create(config.Seed, run.Audit);
         var runners = task
-            .Updates.Select(update => new UpdateRunner(task, update, communicator, run.ActivationMemory, audit))
+            .Updates.Select(update => new UpdateRunner(task, update, communicator, run.ActivationMemory))
             .ToArray();
         var isFirst = communicator.Rank == 0;
         using var checkpoints = isFirst ? new CheckpointRecorder(run) : null;

@@ -40,12 +40,6 @@ public sealed record TrainingRun
     /// </summary>
     public string? Trial { get; init; }
 
-    /// <summary>
-    /// The share of shards, from 0 to 1, that a second worker computes as well, to find devices with wrong results. Must be the same on all ranks. 0
-    /// disables this audit. The audit doesn't affect the weights, and makes the trial longer by about the same share.
-    /// </summary>
-    public double Audit { get; init; }
-
     /// <summary>Blocks rank 0 while its output can't be written.</summary>
     public OutputGate Output { get; init; } = new();
 

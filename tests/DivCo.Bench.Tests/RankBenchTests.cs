@@ -1,5 +1,4 @@
 using DivCo.Collectives;
-using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Tests;
 
 namespace DivCo.Bench.Tests;
@@ -43,17 +42,5 @@ public sealed class RankBenchTests
             Assert.Equal(operations, round.Seconds.Count);
             Assert.All(round.Seconds, seconds => Assert.True(seconds > 0));
         }
-    }
-
-    [Fact]
-    public void A_wrong_sum_is_found()
-    {
-        var hub = new ExchangeHub { Fault = BitFlip.Parse("device=silo/cpu000,update=1,bucket=1,element=3") };
-        using var bench = new RankBench(hub, Ranks.LocalQuorum(2), 0, 2, 1000);
-        bench.AllReduce(1);
-        Assert.Contains(
-            "the result of all-reduce 1 is wrong",
-            Assert.Throws<InvalidOperationException>(() => bench.AllReduce(1)).Message
-        );
     }
 }

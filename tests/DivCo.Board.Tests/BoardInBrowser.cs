@@ -38,15 +38,6 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
                     Silo = $"worker-{i / 4}",
                     HardwareClass = "cpu avx2, libtorch 2.10.0",
                     TrialId = i % 4 < 2 ? $"fashion-tau/{56 + (i % 4)}" : "",
-                    Quarantine =
-                        i == 7
-                            ? new()
-                            {
-                                TrialId = "fashion-tau/4",
-                                Update = 412,
-                                Evidence = "its shard 1 had other bits than those of two peers",
-                            }
-                            : null,
                 })
         );
         (_board, _channel) = await Serve(Cluster.Address, Sessions);

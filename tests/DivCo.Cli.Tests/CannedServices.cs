@@ -195,7 +195,7 @@ internal sealed class CannedDevices : ClusterService.ClusterServiceBase
                         TrialId = "demo/0",
                     },
                     new Device { Id = "silo-0/cpu1" },
-                    Wrong,
+                    new Device { Id = "silo-0/cpu2" },
                 },
                 Servers =
                 {
@@ -237,23 +237,4 @@ internal sealed class CannedDevices : ClusterService.ClusterServiceBase
                 },
             }
         );
-
-    public override Task<ClearDeviceResponse> ClearDevice(ClearDeviceRequest request, ServerCallContext context) =>
-        request.Id == Wrong.Id
-            ? Task.FromResult(new ClearDeviceResponse())
-            : throw new RpcException(new Grpc.Core.Status(StatusCode.NotFound, $"'{request.Id}' is not in quarantine"));
-
-    private static Device Wrong =>
-        new()
-        {
-            Id = "silo-0/cpu2",
-            Quarantine = new Quarantine
-            {
-                TrialId = "demo/0",
-                Update = 7,
-                Shard = 3,
-                Evidence = "silo-0/cpu2 is outvoted, 2 to 1",
-                At = Timestamp.FromDateTimeOffset(DateTimeOffset.UnixEpoch),
-            },
-        };
 }

@@ -42,46 +42,6 @@ public sealed class SliceGatherTests
     }
 
     [Fact]
-    public void Ranks_that_hold_nothing_of_a_slice_get_it_when_they_read_it()
-    {
-        for (var size = 2; size <= 9; size++)
-        {
-            // The batch has four slices. No rank reads slices 0 and 2. The first and the last rank read
-            // slice 1, and all ranks read slice 3. Some ranks already have a part of a slice that they read.
-            var grid = new ShardGrid(4, 2);
-            int[][] readers =
-            [
-                [],
-                [0, size - 1, 0],
-                [],
-                [.. Enumerable.Range(0, size)],
-            ];
-            var readersOf = readers
-                .SelectMany((ranks, slice) => ranks.Select(rank => (slice, rank)))
-                .ToLookup(r => r.slice, r => r.rank);
-            var all = Ranks.RunLocally(size, communicator =>
-                communicator.SendSlices(
-                    new Operation(0, 0),
-                    grid,
-                    OwnRows(communicator, grid, LengthOf(grid)),
-                    LengthOf(grid),
-                    readersOf
-                )
-            );
-            for (var rank = 0; rank < size; rank++)
-            {
-                var own = ShardRanges.For(grid.Count, size, rank);
-                var read = Enumerable
-                    .Range(0, 4)
-                    .Where(slice => readers[slice].Contains(rank))
-                    .SelectMany(slice => (int[])[2 * slice, (2 * slice) + 1]);
-                Assert.Equal(Enumerable.Range(own.Start, own.Count).Union(read).Order(), all[rank].Keys.Order());
-                Assert.All(all[rank], rows => Assert.Equal(RowsOf(rows.Key, LengthOf(grid)(rows.Key)), rows.Value));
-            }
-        }
-    }
-
-    [Fact]
     public void Wrong_rows_are_named()
     {
         using var communicator = new ExchangeHub().Join(

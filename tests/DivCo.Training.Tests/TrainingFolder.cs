@@ -32,8 +32,8 @@ internal sealed class TrainingFolder : IDisposable
 
     public ComputeDevice Device { get; init; } = ComputeDevice.Cpu;
 
-    /// <summary>The share of shards to audit.</summary>
-    public double Audit { get; init; }
+    /// <summary>The hub through which the ranks exchange sums. Null creates one for each run.</summary>
+    public ExchangeHub? Hub { get; init; }
 
     /// <summary>Runs all ranks of a trial to the end, and returns their common outcome.</summary>
     public TrainingOutcome Run(
@@ -45,22 +45,26 @@ internal sealed class TrainingFolder : IDisposable
     ) =>
         Assert.Single(
             Ranks
-                .Run(workers, communicator =>
-                {
-                    using var replica = Replica(config, resumeFrom);
-                    return TrainingLoop.Run(
-                        Rank(replica, communicator) with
-                        {
-                            StopRequested = stop ?? (() => false),
-                            ActivationMemory = memory,
-                        },
-                        default
-                    ) with
+                .Run(
+                    workers,
+                    communicator =>
                     {
-                        CheckpointWait = default,
-                        CheckpointFlush = default,
-                    };
-                })
+                        using var replica = Replica(config, resumeFrom);
+                        return TrainingLoop.Run(
+                            Rank(replica, communicator) with
+                            {
+                                StopRequested = stop ?? (() => false),
+                                ActivationMemory = memory,
+                            },
+                            default
+                        ) with
+                        {
+                            CheckpointWait = default,
+                            CheckpointFlush = default,
+                        };
+                    },
+                    Hub
+                )
                 .Distinct()
         );
 
@@ -85,7 +89,6 @@ internal sealed class TrainingFolder : IDisposable
             Checkpoints = Checkpoints,
             SamplesFolder = Samples,
             TrialHash = TrialHash,
-            Audit = Audit,
             Report = Reports.Add,
             CheckpointWritten = Keep,
             StopRequested = () => false,

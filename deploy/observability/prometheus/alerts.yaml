@@ -106,12 +106,6 @@ groups:
         annotations:
           summary: "a device is gone since its server crashed ({{ $value }} in total)"
           runbook: "Search the servers' logs for 'is lost' to see which. On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot."
-      - alert: DivcoDeviceQuarantined
-        expr: sum(divco_device_count{divco_state="quarantined"}) > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "a device computed different results than its peers ({{ $value }} in total)"
-          runbook: "Run divco devices to see the evidence. Test the hardware before you run divco devices clear DEVICE."
 
       # Trials
       - alert: DivcoTrialStalled

@@ -65,30 +65,6 @@ internal static class DeviceCommands
             terminal.Out.WriteLine($"{string.Join(", ", build.Select(server => server.Name))}: {name}");
         }
 
-        foreach (var device in devices.Where(device => device.Quarantine is not null))
-        {
-            var quarantine = device.Quarantine;
-            terminal.Out.WriteLine(
-                $"{device.Id} quarantined since {quarantine.At.ToDateTimeOffset():u} by {quarantine.TrialId}: {quarantine.Evidence}"
-            );
-            terminal.Out.WriteLine($"to use {device.Id} again, run 'divco devices clear {device.Id}'");
-        }
-
-        return ExitCode.Ok;
-    }
-
-    public static async Task<ExitCode> ClearAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
-    {
-        using var connection = SweepCommands.Connect(arguments);
-        var id = arguments.GetRequiredValue(Arguments.Device);
-        await connection.Cluster.ClearDeviceAsync(new() { Id = id }, ClusterConnection.WithDeadline(cancel));
-        if (terminal.Json)
-        {
-            terminal.WriteJson(new JsonObject { ["id"] = id });
-            return ExitCode.Ok;
-        }
-
-        terminal.Out.WriteLine($"{id} can be used again");
         return ExitCode.Ok;
     }
 }

@@ -97,10 +97,6 @@ internal static class Arguments
         id => SweepId.IsValid(id) || TrialId.TryParse(id, out _),
         $"not a valid id; expected <sweep> ({SweepId.Allowed}) or <sweep>/<index>"
     );
-    public static readonly Argument<string> Device = new("device")
-    {
-        Description = "Id of a device, such as silo/cpu0",
-    };
     public static readonly Option<bool> Follow = new("--follow", "-f")
     {
         Description = "Keep printing new lines until the trial or sweep has ended; Ctrl-C detaches",

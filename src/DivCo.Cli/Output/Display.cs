@@ -8,10 +8,7 @@ namespace DivCo.Cli.Output;
 /// <summary>Formats states, parameters, times and paths for the terminal.</summary>
 internal static class Display
 {
-    public static string FormatUse(Device device) =>
-        device.Quarantine is not null ? "quarantined"
-        : device.TrialId.Length == 0 ? "free"
-        : device.TrialId;
+    public static string FormatUse(Device device) => device.TrialId.Length == 0 ? "free" : device.TrialId;
 
     /// <summary>Formats a line of a log: time, server, level and text.</summary>
     public static string Format(LogLine line) =>

@@ -118,7 +118,7 @@ internal static class Restoration
         if (restored.Count > 0)
         {
             lines.Add(
-                "not in the results, so not restored: the events in 'divco why', devices in quarantine, and the options --fresh and --inexact"
+                "not in the results, so not restored: the events in 'divco why', and the options --fresh and --inexact"
             );
         }
 

@@ -36,10 +36,9 @@ internal static class DeviceLeases
         var widest = classes.Count == 0 ? 0 : classes.Max(group => group.Count());
         if (widest < min)
         {
-            var quarantined = state.Quarantined.Count == 0 ? "" : $"; not in use: {DeviceQuarantine.Describe(state)}";
             return new LeaseDecision(
                 null,
-                $"waiting for {Count(min, "")} of the same hardware class; the cluster has {widest}{quarantined}"
+                $"waiting for {Count(min, "")} of the same hardware class; the cluster has {widest}"
             )
             {
                 HasProblem = true,

@@ -87,7 +87,7 @@ internal sealed class DevicePoolGrain(
         return Task.FromResult(
             _obstacle is { } obstacle
                 ? new LeaseDecision(null, $"waiting for the device pool, which {obstacle.Text}") { HasProblem = true }
-                : DeviceLeases.ExplainWait(state.State, GetUsableDevices(), _liveness.Waiting, waiter)
+                : DeviceLeases.ExplainWait(state.State, GetAnnouncedDevices(), _liveness.Waiting, waiter)
         );
     }
 
@@ -123,7 +123,7 @@ internal sealed class DevicePoolGrain(
 
         var decision = LeaseGrowth.Decide(
             state.State,
-            GetUsableDevices(),
+            GetAnnouncedDevices(),
             DeviceLeases.FindEligible(state.State, _liveness.Waiting),
             trialId,
             token,
@@ -149,34 +149,6 @@ internal sealed class DevicePoolGrain(
         }
     }
 
-    public async Task Quarantine(Quarantine quarantine)
-    {
-        var next = DeviceQuarantine.Add(state.State, quarantine);
-        if (!ReferenceEquals(next, state.State))
-        {
-            await state.Write(next, DeactivateOnIdle);
-            log.LogError(
-                "{Device} is in quarantine, because it failed an audit in {Trial}: {Evidence}",
-                quarantine.DeviceId,
-                quarantine.TrialId,
-                quarantine.Evidence
-            );
-        }
-    }
-
-    public async Task<bool> Clear(string deviceId)
-    {
-        var next = DeviceQuarantine.Clear(state.State, deviceId);
-        if (ReferenceEquals(next, state.State))
-        {
-            return false;
-        }
-
-        await state.Write(next, DeactivateOnIdle);
-        log.LogWarning("{Device} was released from quarantine: trials can lease it again", deviceId);
-        return true;
-    }
-
     public Task<IReadOnlyList<DeviceUse>> List() => Task.FromResult(DeviceUse.List(state.State, GetAnnouncedDevices()));
 
     public Task<IReadOnlyList<ServerUse>> Servers() =>
@@ -186,8 +158,6 @@ internal sealed class DevicePoolGrain(
 
     /// <summary>Returns the devices of living silos. The membership table reports a killed silo long before its announcement expires.</summary>
     private List<Device> GetAnnouncedDevices() => [.. _liveness.Devices.Where(device => silos.Contains(device.Silo))];
-
-    private List<Device> GetUsableDevices() => DeviceQuarantine.FilterUsable(state.State, GetAnnouncedDevices());
 
     /// <summary>Returns the lease of a trial. Null if the trial has no lease, or has returned its lease since the last turn.</summary>
     private Lease? FindLease(string trialId) =>
@@ -211,11 +181,7 @@ internal sealed class DevicePoolGrain(
             .State.Leases.Values.Where(lease => _returned.Contains(lease.TrialId) || _liveness.IsOverdue(lease))
             .ToList();
         var next = over.Aggregate(state.State, (pool, lease) => DeviceLeases.Release(pool, lease.TrialId, lease.Token));
-        (next, var granted) = DeviceLeases.GrantWaiting(
-            next,
-            DeviceQuarantine.FilterUsable(next, GetAnnouncedDevices()),
-            _liveness.Waiting
-        );
+        (next, var granted) = DeviceLeases.GrantWaiting(next, GetAnnouncedDevices(), _liveness.Waiting);
         next = UpdateExpectedDevices(next);
         if (!ReferenceEquals(next, state.State))
         {
@@ -285,6 +251,6 @@ internal sealed class DevicePoolGrain(
 
         _lost = lost;
         _gauges.SetDevices(GetAnnouncedDevices(), state.State, lost.Count, _liveness.MissingSilos.Count);
-        _gauges.SetQueue(GetAnnouncedDevices(), state.State, _liveness.Waiting);
+        _gauges.SetQueue(state.State, _liveness.Waiting);
     }
 }

@@ -1,7 +1,7 @@
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
-/// The stored state of the device pool: leases, quarantines and the ids of devices. Announcements aren't stored, because silos repeat them.
+/// The stored state of the device pool: leases and the ids of devices. Announcements aren't stored, because silos repeat them.
 /// </summary>
 [GenerateSerializer]
 public sealed record DevicePoolState
@@ -13,10 +13,6 @@ public sealed record DevicePoolState
     /// <summary>Leases by the id of the trial that holds them.</summary>
     [Id(1)]
     public Dictionary<string, Lease> Leases { get; set; } = [];
-
-    /// <summary>Quarantined devices by id. No trial can lease them.</summary>
-    [Id(2)]
-    public Dictionary<string, Quarantine> Quarantined { get; set; } = [];
 
     /// <summary>
     /// Ids of the devices that the pool expects to see, each with the name of its silo. These are all devices whose silos haven't shut down. The pool
@@ -77,98 +73,25 @@ public sealed record LeaseExtension(
     [property: Id(3)] string Reason
 );
 
-/// <summary>Pure functions for quarantined devices, which no trial may use.</summary>
-internal static class DeviceQuarantine
-{
-    /// <summary>
-    /// Quarantines a device: removes it from its lease, and excludes it from all later leases. If the device is already in quarantine, keeps
-    /// the first evidence.
-    /// </summary>
-    public static DevicePoolState Add(DevicePoolState state, Quarantine quarantine)
-    {
-        if (Find(state, quarantine.DeviceId) is not null)
-        {
-            return state;
-        }
-
-        var holder = state.Leases.Values.FirstOrDefault(lease =>
-            lease.Devices.Any(device => device.Id == quarantine.DeviceId)
-        );
-        var rest = holder is null
-            ? state
-            : DeviceLeases.Shrink(state, holder.TrialId, holder.Token, [quarantine.DeviceId]);
-        return rest with
-        {
-            Quarantined = new Dictionary<string, Quarantine>(state.Quarantined) { [quarantine.DeviceId] = quarantine },
-        };
-    }
-
-    /// <summary>Returns the state after a user cleared the device. Returns the same object if the device wasn't in quarantine.</summary>
-    public static DevicePoolState Clear(DevicePoolState state, string deviceId)
-    {
-        var quarantined = new Dictionary<string, Quarantine>(state.Quarantined);
-        return Find(state, deviceId) is { } quarantine && quarantined.Remove(quarantine.DeviceId)
-            ? state with
-            {
-                Quarantined = quarantined,
-            }
-            : state;
-    }
-
-    /// <summary>
-    /// Returns the quarantine of a device. Null if there is none. A GPU is recognised by its UUID, because a pod may get other GPUs when it restarts.
-    /// </summary>
-    public static Quarantine? Find(DevicePoolState state, string deviceId)
-    {
-        if (state.Quarantined.TryGetValue(deviceId, out var own))
-        {
-            return own;
-        }
-
-        var gpu = deviceId[(deviceId.LastIndexOf('/') + 1)..];
-        return gpu.StartsWith("gpu-", StringComparison.Ordinal)
-            ? state.Quarantined.Values.FirstOrDefault(other =>
-                other.DeviceId.EndsWith($"/{gpu}", StringComparison.Ordinal)
-            )
-            : null;
-    }
-
-    /// <summary>Returns the devices that aren't in quarantine.</summary>
-    public static List<Device> FilterUsable(DevicePoolState state, IEnumerable<Device> devices) =>
-        [.. devices.Where(device => Find(state, device.Id) is null)];
-
-    /// <summary>Lists the quarantined devices, for messages.</summary>
-    public static string Describe(DevicePoolState state) =>
-        $"{string.Join(", ", state.Quarantined.Keys.Order(StringComparer.Ordinal))} in quarantine";
-}
-
 /// <summary>Gauges for the numbers of devices, missing servers and waiting trials.</summary>
 internal sealed class PoolGauges
 {
     private readonly GrainGauge _free = CreateDeviceGauge("free");
     private readonly GrainGauge _leased = CreateDeviceGauge("leased");
-    private readonly GrainGauge _quarantined = CreateDeviceGauge("quarantined");
     private readonly GrainGauge _lost = CreateDeviceGauge("lost");
     private readonly GrainGauge _missing = new(ClusterTelemetry.MissingServers);
     private readonly GrainGauge _waitingForDevices = CreateWaitingGauge("devices");
     private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
     private readonly GrainGauge _wanted = new(ClusterTelemetry.WantedDevices);
 
-    public void SetQueue(
-        IReadOnlyCollection<Device> announced,
-        DevicePoolState state,
-        IReadOnlyList<WaitingTrial> waiting
-    )
+    public void SetQueue(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
     {
         var eligible = DeviceLeases.FindEligible(state, waiting).Count;
         _waitingForDevices.Set(eligible);
         _heldBack.Set(waiting.Count - eligible);
 
-        // Autoscalers read this metric. Count quarantined devices too, so that they get replaced. Otherwise, a trial that needs all devices would
-        // wait forever.
-        var wanted = DeviceLeases.CountWanted(state, waiting);
-        var quarantined = announced.Count - DeviceQuarantine.FilterUsable(state, announced).Count;
-        _wanted.Set(wanted > 0 ? wanted + quarantined : 0);
+        // Autoscalers read this metric.
+        _wanted.Set(DeviceLeases.CountWanted(state, waiting));
     }
 
     /// <param name="lost">Number of devices that were gone when their server came back after a crash.</param>
@@ -176,12 +99,9 @@ internal sealed class PoolGauges
     public void SetDevices(IReadOnlyCollection<Device> announced, DevicePoolState state, int lost, int missing)
     {
         var leased = state.Leases.Values.SelectMany(lease => lease.Devices).Select(device => device.Id).ToHashSet();
-        var usable = DeviceQuarantine.FilterUsable(state, announced);
-        var quarantined = announced.Count - usable.Count;
-        var used = usable.Count(device => leased.Contains(device.Id));
-        _quarantined.Set(quarantined);
+        var used = announced.Count(device => leased.Contains(device.Id));
         _leased.Set(used);
-        _free.Set(announced.Count - quarantined - used);
+        _free.Set(announced.Count - used);
         _lost.Set(lost);
         _missing.Set(missing);
     }
@@ -189,7 +109,7 @@ internal sealed class PoolGauges
     /// <summary>Sets all gauges to 0 when the pool moves to another silo. From then on, that silo reports the numbers.</summary>
     public void Clear()
     {
-        GrainGauge[] all = [_free, _leased, _quarantined, _lost, _missing, _waitingForDevices, _heldBack, _wanted];
+        GrainGauge[] all = [_free, _leased, _lost, _missing, _waitingForDevices, _heldBack, _wanted];
         foreach (var gauge in all)
         {
             gauge.Set(0);
@@ -202,22 +122,3 @@ internal sealed class PoolGauges
     private static GrainGauge CreateWaitingGauge(string reason) =>
         new(ClusterTelemetry.Waiting, new KeyValuePair<string, object?>(ClusterTelemetry.Reason, reason));
 }
-
-/// <summary>A device that computed different bits than its peers. No trial gets it until a user clears it.</summary>
-/// <param name="DeviceId">Id of the device. The quarantine continues after the server restarts, because a restart doesn't repair hardware.</param>
-/// <param name="TrialId">The trial whose audit found the wrong result.</param>
-/// <param name="Update">
-/// Number of the update (one optimizer step of one network) in which the device was wrong. This update wasn't applied, but repeated without
-/// the device.
-/// </param>
-/// <param name="Shard">The shard that the device computed wrongly. Null if the wrong result was a sum over shards.</param>
-/// <param name="Evidence">Text that describes how the devices voted.</param>
-[GenerateSerializer, Immutable]
-public sealed record Quarantine(
-    [property: Id(0)] string DeviceId,
-    [property: Id(1)] string TrialId,
-    [property: Id(2)] long Update,
-    [property: Id(3)] int? Shard,
-    [property: Id(4)] string Evidence,
-    [property: Id(5)] DateTimeOffset At
-);

@@ -33,12 +33,6 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
 
     Task Release(string trialId, long token);
 
-    /// <summary>Quarantines a device that computed wrong results. No trial gets it until a user clears it. Repeating the call is harmless.</summary>
-    Task Quarantine(Quarantine quarantine);
-
-    /// <summary>Allows a quarantined device to be used again. Returns false if the device isn't in quarantine.</summary>
-    Task<bool> Clear(string deviceId);
-
     Task<IReadOnlyList<DeviceUse>> List();
 
     /// <summary>Returns the silos with their builds and devices.</summary>
@@ -56,16 +50,9 @@ public interface ILeaseHolder : IGrainWithStringKey
     Task Notify();
 }
 
-/// <summary>
-/// A device, the trial that leases it, and its quarantine. The trial is null if the device is free. The quarantine is null if the device isn't in
-/// quarantine.
-/// </summary>
+/// <summary>A device and the trial that leases it. The trial is null if the device is free.</summary>
 [GenerateSerializer, Immutable]
-public sealed record DeviceUse(
-    [property: Id(0)] Device Device,
-    [property: Id(1)] string? TrialId,
-    [property: Id(2)] Quarantine? Quarantine
-)
+public sealed record DeviceUse([property: Id(0)] Device Device, [property: Id(1)] string? TrialId)
 {
     internal static IReadOnlyList<DeviceUse> List(DevicePoolState state, IEnumerable<Device> devices)
     {
@@ -76,11 +63,7 @@ public sealed record DeviceUse(
         [
             .. devices
                 .OrderBy(device => device.Id, StringComparer.Ordinal)
-                .Select(device => new DeviceUse(
-                    device,
-                    users.GetValueOrDefault(device.Id),
-                    DeviceQuarantine.Find(state, device.Id)
-                )),
+                .Select(device => new DeviceUse(device, users.GetValueOrDefault(device.Id))),
         ];
     }
 }

@@ -50,7 +50,6 @@ internal static class LeaseGrowth
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
             var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
-            var quarantined = state.Quarantined.Count == 0 ? "" : $"; {DeviceQuarantine.Describe(state)}";
             return older is not null || cannotReachMin
                 ? new LeaseExtension(
                     lease,
@@ -62,7 +61,7 @@ internal static class LeaseGrowth
                     lease,
                     lost,
                     false,
-                    $"waiting for {needed} more {(needed == 1 ? "device" : "devices")}; {free.Count} of {all.Count} {CountText.Verb(free.Count, "is", "are")} free{quarantined}"
+                    $"waiting for {needed} more {(needed == 1 ? "device" : "devices")}; {free.Count} of {all.Count} {CountText.Verb(free.Count, "is", "are")} free"
                 );
         }
 

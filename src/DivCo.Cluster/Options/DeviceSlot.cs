@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Options;
 /// A device of this process: a CPU thread, a GPU or a simulated device. If --devices names a GPU twice, the GPU counts as two devices.
 /// </summary>
 /// <param name="Name">
-/// Last part of the device's id. For a GPU, it's derived from the UUID, so that a quarantine applies even if the GPU's number changes.
+/// Last part of the device's id. For a GPU, it's derived from the UUID, so that it stays the same if the GPU's number changes.
 /// </param>
 /// <param name="Gpu">Null for a CPU thread or a simulated device.</param>
 internal sealed record DeviceSlot(string Name, Gpu? Gpu)

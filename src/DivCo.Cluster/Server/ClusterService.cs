@@ -32,7 +32,6 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 MemoryBytes = use.Device.MemoryBytes,
                 Driver = use.Device.Driver,
                 Libtorch = use.Device.Libtorch,
-                Quarantine = use.Quarantine is { } quarantine ? ToMessage(quarantine) : null,
             })
         );
         response.Servers.AddRange(
@@ -108,19 +107,6 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         return Task.FromResult(new Access { Name = caller.Name, Role = caller.Role.ToString().ToLowerInvariant() });
     }
 
-    public override async Task<ClearDeviceResponse> ClearDevice(
-        ClearDeviceRequest request,
-        ServerCallContext context
-    ) =>
-        await grains.GetGrain<IDevicePoolGrain>(0).Clear(request.Id)
-            ? new ClearDeviceResponse()
-            : throw new RpcException(
-                new Status(
-                    StatusCode.NotFound,
-                    $"'{request.Id}' is not in quarantine; 'divco devices' lists all devices"
-                )
-            );
-
     /// <summary>Returns the day in the request's field "since", or the earliest possible day if the field is absent.</summary>
     private static DateOnly ParseDay(Timestamp? since)
     {
@@ -137,22 +123,5 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 ),
             ]);
         }
-    }
-
-    private static Protocol.V1.Quarantine ToMessage(Devices.Quarantine quarantine)
-    {
-        var view = new Protocol.V1.Quarantine
-        {
-            TrialId = quarantine.TrialId,
-            Update = quarantine.Update,
-            Evidence = quarantine.Evidence,
-            At = quarantine.At.ToTimestamp(),
-        };
-        if (quarantine.Shard is { } shard)
-        {
-            view.Shard = shard;
-        }
-
-        return view;
     }
 }

@@ -17,7 +17,7 @@ internal static class RecordMigration
         _pool = new(State, "device-pool/devicepool/0"),
         _reminders = new("reminders", "all");
 
-    /// <summary>Copies the sweeps of one results folder, and the list of quarantined devices.</summary>
+    /// <summary>Copies the sweeps of one results folder.</summary>
     /// <param name="places">
     /// Data folders of earlier releases. Folders that don't exist are skipped. A folder can also hold sweeps of other results folders.
     /// </param>
@@ -39,7 +39,7 @@ internal static class RecordMigration
 
         var target = new FolderStore(new FolderOptions { Path = to });
         var reminders = new ReminderDocument();
-        var (lastToken, quarantined) = (0L, new JsonObject());
+        var lastToken = 0L;
         foreach (var sweeps in found.GroupBy(sweep => sweep.Place))
         {
             ThrowIfInUse(sweeps.Key);
@@ -51,10 +51,6 @@ internal static class RecordMigration
             if (Read(store, _pool) is { } pool)
             {
                 lastToken = Math.Max(lastToken, pool["last_token"]?.GetValue<long>() ?? 0);
-                foreach (var (device, reason) in pool["quarantined"]?.AsObject() ?? [])
-                {
-                    quarantined[device] = reason?.DeepClone();
-                }
             }
 
             foreach (var sweep in sweeps)
@@ -83,16 +79,7 @@ internal static class RecordMigration
         );
 
         // Start without leases, but keep the last token: tokens of new leases must be higher than those that trials already know.
-        Write(
-            target,
-            _pool,
-            new JsonObject
-            {
-                ["last_token"] = lastToken,
-                ["leases"] = new JsonObject(),
-                ["quarantined"] = quarantined,
-            }
-        );
+        Write(target, _pool, new JsonObject { ["last_token"] = lastToken, ["leases"] = new JsonObject() });
         return found.CountBy(sweep => sweep.Place).ToDictionary();
     }
 

@@ -101,11 +101,6 @@ internal sealed class DeviceTrial(
         {
             return new DeviceExit(QuorumExit.PeerLost, GetLastCommit(assignment.Epoch), e.Message, e.Member);
         }
-        catch (AuditException e)
-        {
-            var verdict = new QuorumVerdict(assignment.Epoch, e.Update, e.Shard, e.Member, e.Message);
-            return new DeviceExit(QuorumExit.AuditFailed, GetLastCommit(assignment.Epoch), e.Message, Verdict: verdict);
-        }
         catch (TrainingConfigException e) when (e.InnerException is not (IOException or UnauthorizedAccessException))
         {
             Dispose();
@@ -179,7 +174,6 @@ internal sealed class DeviceTrial(
             {
                 Replica = _replica!,
                 ActivationMemory = _activations,
-                Audit = ticket.Resources.Audit,
                 Communicator = communicator,
                 Checkpoints = _checkpoints,
                 SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,

@@ -38,10 +38,4 @@ internal interface IDeviceTrial : IDisposable
 /// The result of an action. <paramref name="Held"/> is the last update in the
 /// worker's training state after the action. Null if the worker has no state.
 /// </summary>
-internal sealed record DeviceExit(
-    QuorumExit Exit,
-    QuorumCommit? Held,
-    string Reason,
-    string? LostPeer = null,
-    QuorumVerdict? Verdict = null
-);
+internal sealed record DeviceExit(QuorumExit Exit, QuorumCommit? Held, string Reason, string? LostPeer = null);

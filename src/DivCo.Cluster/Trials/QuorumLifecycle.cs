@@ -28,24 +28,8 @@ internal static class QuorumLifecycle
             );
         }
 
-        if (state.Phase != QuorumPhase.Finished && view.FindVerdict(state.Judged) is { } verdict)
-        {
-            return Begin(
-                QuorumCause.Audit,
-                state with
-                {
-                    Judged = verdict.Epoch,
-                    Verdict = verdict,
-                },
-                view,
-                verdict.Evidence
-            );
-        }
-
         return state.Phase switch
         {
-            // Don't choose members before the trial has handled the audit's result: the device that was wrong could be one of them.
-            _ when state.Verdict is not null => new QuorumDecision(state, [], FindLost(view), state.Reason),
             QuorumPhase.Idle => Begin(QuorumCause.First, state, view, "prepares its workers"),
             QuorumPhase.Halting => QuorumFormation.Next(state, view, wanted, timeouts),
             QuorumPhase.Syncing => Sync(state, view, timeouts),

@@ -119,13 +119,6 @@ public sealed record QuorumReport(
 )
 {
     /// <summary>
-    /// The result of an audit in which devices got different bits for the same computation. Null if there is
-    /// none. The worker repeats it in every report until the next quorum forms, so that the trial can't miss it.
-    /// </summary>
-    [Id(7)]
-    public QuorumVerdict? Verdict { get; init; }
-
-    /// <summary>
     /// Why the worker can't write its output, for example because the disk is full. Training
     /// pauses until it can; this doesn't count as a failure. Null if there is no such problem.
     /// </summary>
@@ -173,11 +166,6 @@ public enum QuorumMemberPhase
     /// <summary>Failed because of its own error. Its state is discarded, never repaired.</summary>
     Failed,
 
-    /// <summary>
-    /// An audit found that devices got different results for the same computation. The worker has the state after its last complete update.
-    /// </summary>
-    AuditFailed,
-
     /// <summary>The trial can't be trained as specified, on any device.</summary>
     Refused,
 }
@@ -196,9 +184,6 @@ internal enum QuorumCause
 
     /// <summary>A member's silo is gone.</summary>
     Lost,
-
-    /// <summary>An audit found that devices got different results for the same computation.</summary>
-    Audit,
 
     /// <summary>Members cannot reach each other.</summary>
     PeerLost,
@@ -221,20 +206,3 @@ internal enum QuorumCause
     /// <summary>Workers already know a later quorum epoch than the trial's record.</summary>
     Superseded,
 }
-
-/// <summary>
-/// The result of an audit that found a difference: several devices repeated the same computation of an update, and got different bits.
-/// </summary>
-/// <param name="Epoch">Quorum epoch in which the difference was found. All members report the same difference.</param>
-/// <param name="Update">Number of the update, counted from the start of the training. This update wasn't applied to the weights.</param>
-/// <param name="Shard">The shard whose bits differ. Null if a sum over shards differs.</param>
-/// <param name="Outvoted">Id of the device that was wrong. Null if the votes don't show which one.</param>
-/// <param name="Evidence">Text with the result of each device, and the votes.</param>
-[GenerateSerializer, Immutable]
-public sealed record QuorumVerdict(
-    [property: Id(0)] uint Epoch,
-    [property: Id(1)] long Update,
-    [property: Id(2)] int? Shard,
-    [property: Id(3)] string? Outvoted,
-    [property: Id(4)] string Evidence
-);

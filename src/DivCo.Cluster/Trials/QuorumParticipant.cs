@@ -23,13 +23,9 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
 
     public string? LostPeer { get; init; }
 
-    /// <summary>The result of an audit that found different bits while this worker trained. Null if there is none.</summary>
-    public QuorumVerdict? Verdict { get; init; }
-
     public string Reason { get; init; } = "idle";
 
-    public QuorumReport Report =>
-        new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason) { Verdict = Verdict };
+    public QuorumReport Report => new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason);
 
     /// <summary>True if a thread is using the device, to train or to receive a state.</summary>
     public bool HasThread =>
@@ -90,13 +86,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
     /// </summary>
     /// <param name="held">The last update in the worker's state now. Ignored if the thread failed.</param>
     /// <exception cref="InvalidOperationException">No thread was running.</exception>
-    public QuorumParticipant AfterExit(
-        QuorumExit exit,
-        QuorumCommit? held,
-        string reason,
-        string? lostPeer = null,
-        QuorumVerdict? verdict = null
-    )
+    public QuorumParticipant AfterExit(QuorumExit exit, QuorumCommit? held, string reason, string? lostPeer = null)
     {
         if (!HasThread)
         {
@@ -115,7 +105,6 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
                 : QuorumMemberPhase.Ready,
             (QuorumMemberPhase.Running, QuorumExit.Completed) => QuorumMemberPhase.Completed,
             (QuorumMemberPhase.Running, QuorumExit.Stopped) => QuorumMemberPhase.Stopped,
-            (QuorumMemberPhase.Running, QuorumExit.AuditFailed) => QuorumMemberPhase.AuditFailed,
             _ => QuorumMemberPhase.PeerLost,
         };
         return this with
@@ -123,7 +112,6 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             Phase = phase,
             Commit = exit is QuorumExit.Failed or QuorumExit.Refused ? null : held,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
-            Verdict = verdict,
             Reason = reason,
         };
     }
@@ -177,7 +165,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
 
         // A worker that already has the right state doesn't copy it, even if that state comes from another quorum epoch.
         var hasState = Commit is not null && Commit.Sha256 == source.Commit.Sha256;
-        var next = this with { Assignment = prepare, Commit = hasState ? source.Commit : Commit, Verdict = null };
+        var next = this with { Assignment = prepare, Commit = hasState ? source.Commit : Commit };
         if (!hasState)
         {
             var syncing = next with { Phase = QuorumMemberPhase.Syncing, Reason = $"prepares to train from {source}" };
@@ -238,9 +226,6 @@ internal enum QuorumExit
 
     /// <summary>The worker lost the connection to a peer, or rejected what the peer sent.</summary>
     PeerLost,
-
-    /// <summary>An audit found that devices got different results for the same computation. The update wasn't applied.</summary>
-    AuditFailed,
 
     /// <summary>The spec doesn't fit the trial's data or networks, or a shard doesn't fit into the device's memory.</summary>
     Refused,

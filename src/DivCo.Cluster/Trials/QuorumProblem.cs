@@ -53,8 +53,7 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
 
         return view.FindReport(member, state.Epoch) switch
         {
-            { Phase: QuorumMemberPhase.PeerLost or QuorumMemberPhase.Failed or QuorumMemberPhase.AuditFailed } report =>
-                $"{member.Id}: {report.Reason}",
+            { Phase: QuorumMemberPhase.PeerLost or QuorumMemberPhase.Failed } report => $"{member.Id}: {report.Reason}",
 
             // This worker has already taken part in the current quorum. If it's idle now, another trial has used the device in the meantime.
             { Phase: QuorumMemberPhase.Idle } =>
@@ -70,7 +69,6 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
         {
             QuorumMemberPhase.Failed => QuorumCause.Failed,
             _ when !view.Has(member) => QuorumCause.Lost,
-            QuorumMemberPhase.AuditFailed => QuorumCause.Audit,
             QuorumMemberPhase.PeerLost => QuorumCause.PeerLost,
             QuorumMemberPhase.Idle => QuorumCause.Lost,
             _ => QuorumCause.Silent,

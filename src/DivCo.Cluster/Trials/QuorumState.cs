@@ -54,19 +54,6 @@ public sealed record QuorumState
     /// <summary>The reason for this phase, as shown to users.</summary>
     [Id(8)]
     public string Reason { get; init; } = "";
-
-    /// <summary>
-    /// The latest quorum epoch whose audit result the trial has handled. All members report the same result, but the trial handles it only once.
-    /// </summary>
-    [Id(9)]
-    public uint Judged { get; init; }
-
-    /// <summary>
-    /// The result of an audit that found different bits, if the trial hasn't handled
-    /// it yet. Otherwise null. No new quorum forms until the trial has handled it.
-    /// </summary>
-    [Id(10)]
-    public QuorumVerdict? Verdict { get; init; }
 }
 
 /// <summary>The phases of a trial's quorum.</summary>
@@ -130,13 +117,6 @@ internal sealed record QuorumView(
         Reports.TryGetValue(member.Id, out var received) && received.Report.Incarnation == member.Incarnation
             ? received
             : null;
-
-    /// <summary>Returns the newest audit result of a quorum epoch after <paramref name="handledEpoch"/>. Null if there is none.</summary>
-    public QuorumVerdict? FindVerdict(uint handledEpoch) =>
-        Leased
-            .Select(device => FindReport(device)?.Report.Verdict)
-            .Where(verdict => verdict?.Epoch > handledEpoch)
-            .MaxBy(verdict => verdict!.Epoch);
 
     /// <summary>Returns the device's latest report if it belongs to this quorum epoch. Null otherwise.</summary>
     public QuorumReport? FindReport(Device member, uint epoch) =>

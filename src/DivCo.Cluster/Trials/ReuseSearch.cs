@@ -178,7 +178,6 @@ internal sealed class ReuseSearch(
     private async Task<IReadOnlyList<Device>> GetOneDevicePerClass() =>
         [
             .. (await grains.GetGrain<IDevicePoolGrain>(0).List())
-                .Where(use => use.Quarantine is null)
                 .Select(use => use.Device)
                 .DistinctBy(device => device.HardwareClass),
         ];

@@ -263,7 +263,7 @@ internal sealed class TrainingSession : IDisposable
             .SetTag("divco.rank", assignment.Rank);
         var left = trial.Execute(action, assignment, () => _stopRequested, abort);
         span?.SetTag("divco.exit", ClusterTelemetry.ToSnakeCase(left.Exit));
-        if (left.Exit is QuorumExit.Failed or QuorumExit.Refused or QuorumExit.PeerLost or QuorumExit.AuditFailed)
+        if (left.Exit is QuorumExit.Failed or QuorumExit.Refused or QuorumExit.PeerLost)
         {
             span?.SetStatus(ActivityStatusCode.Error, left.Reason);
         }
@@ -278,7 +278,7 @@ internal sealed class TrainingSession : IDisposable
         );
         lock (_gate)
         {
-            _participant = _participant.AfterExit(left.Exit, left.Held, left.Reason, left.LostPeer, left.Verdict);
+            _participant = _participant.AfterExit(left.Exit, left.Held, left.Reason, left.LostPeer);
             Execute(_participant.HasThread ? QuorumAction.Train : QuorumAction.None);
             if (_isBeingFreed)
             {

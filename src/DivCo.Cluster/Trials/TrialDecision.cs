@@ -30,9 +30,6 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
 /// <param name="Reason">What the trial does or waits for, as shown to users. Empty to show the reason in <paramref name="State"/>.</param>
 internal sealed record TrialDecision(TrialState State, string Reason)
 {
-    /// <summary>A device to exclude from all trials. Null if there is none.</summary>
-    public Quarantine? Quarantine { get; init; }
-
     /// <summary>Devices to give back to the pool. Their workers delete the trial's state.</summary>
     public IReadOnlyList<Device> Dismiss { get; init; } = [];
 

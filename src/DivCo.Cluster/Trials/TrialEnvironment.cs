@@ -52,7 +52,7 @@ internal sealed class TrialEnvironment(
         var isFormed = state is { Phase: TrialPhase.Running, Quorum.Phase: not QuorumPhase.Halting };
         if (
             !isFormed
-            && state is { Order.Stop: false, Quorum.Verdict: null }
+            && state is { Order.Stop: false }
             && !state.Phase.HasEnded()
             && await FindConflict(state) is { } conflict
         )
@@ -60,7 +60,7 @@ internal sealed class TrialEnvironment(
             return new TrialView(null, conflict, null, now) { HasProblem = true };
         }
 
-        if (state is { Phase: TrialPhase.Queued, Order.Stop: false, Quorum.Verdict: null })
+        if (state is { Phase: TrialPhase.Queued, Order.Stop: false })
         {
             var decision = await Pool.Acquire(
                 _trial,
@@ -84,7 +84,7 @@ internal sealed class TrialEnvironment(
             };
         }
 
-        if (state.Phase != TrialPhase.Running || state.Quorum.Verdict is not null)
+        if (state.Phase != TrialPhase.Running)
         {
             return new TrialView(state.Lease, "", null, now);
         }
@@ -137,12 +137,6 @@ internal sealed class TrialEnvironment(
     /// <returns>True if a worker reported something new, so that the trial can make its next decision immediately.</returns>
     public async Task<bool> Execute(TrialDecision decision, Lease? lease)
     {
-        if (decision.Quarantine is { } quarantine)
-        {
-            await Pool.Quarantine(quarantine);
-            Refresh();
-        }
-
         await _workers.Dismiss(_trial, decision.Dismiss);
         if (decision.LeavesPool)
         {

@@ -16,11 +16,6 @@ internal static class TrialLifecycle
     /// <summary>Returns the trial's next decision. The grain carries it out and asks again, until there is nothing more to do.</summary>
     public static TrialDecision Next(TrialState state, TrialView view, QuorumTimeouts timeouts)
     {
-        if (state.Quorum.Verdict is { Outvoted: { } device } verdict)
-        {
-            return QuarantineDevice(state, device, verdict, view.Now);
-        }
-
         return state.Phase switch
         {
             TrialPhase.Queued => NextWhileQueued(state, view),
@@ -69,7 +64,7 @@ internal static class TrialLifecycle
             return new TrialState
             {
                 Order = order,
-                Quorum = new QuorumState { Epoch = epoch, Judged = epoch },
+                Quorum = new QuorumState { Epoch = epoch },
                 Proposals = proposals,
                 Reason = "requests devices",
                 Trace = order.Trace,
@@ -109,27 +104,6 @@ internal static class TrialLifecycle
     public static bool MayReuseResults(TrialState state) =>
         state is { Phase: TrialPhase.Queued, StartedAt: null, Reused: null, Order: { Stop: false, Fresh: false } order }
         && state.Proposals.Count + order.Checkpoints.Count == 0;
-
-    /// <summary>Excludes a device from all trials, because an audit found that its results differ from those of the majority.</summary>
-    private static TrialDecision QuarantineDevice(
-        TrialState state,
-        string device,
-        QuorumVerdict verdict,
-        DateTimeOffset now
-    ) =>
-        new(state, state.Reason)
-        {
-            Quarantine = new Quarantine(
-                device,
-                state.Lease?.TrialId ?? "",
-                verdict.Update,
-                verdict.Shard,
-                verdict.Evidence,
-                now
-            ),
-            Dismiss = [.. (state.Lease?.Devices ?? []).Where(leased => leased.Id == device)],
-            Done = state with { Quorum = state.Quorum with { Verdict = null } },
-        };
 
     private static TrialDecision NextWhileQueued(TrialState state, TrialView view)
     {
@@ -187,7 +161,7 @@ internal static class TrialLifecycle
                 Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
                 Proposals = reused.Checkpoints,
                 Start = reused.Start,
-                Quorum = state.Quorum with { Epoch = reused.Epoch, Judged = reused.Epoch },
+                Quorum = state.Quorum with { Epoch = reused.Epoch },
             },
             ""
         )
@@ -273,11 +247,6 @@ internal static class TrialLifecycle
             {
                 Phase = member == QuorumMemberPhase.Completed ? TrialPhase.Succeeded : TrialPhase.Stopped,
             },
-            { Verdict: { Outvoted: null } verdict } => next with
-            {
-                Phase = TrialPhase.Failed,
-                Reason = verdict.Evidence,
-            },
             _ when decision.Obstacle is { } obstacle && state.Order!.Stop => next with
             {
                 Phase = TrialPhase.Stopped,
@@ -316,7 +285,7 @@ internal static class TrialLifecycle
             TrialPhase.Running => "leased",
             TrialPhase.Succeeded => "completed",
             TrialPhase.Stopped => "asked",
-            _ => after.Quorum.Verdict is null ? "failures" : "audit",
+            _ => "failures",
         };
 
     /// <summary>

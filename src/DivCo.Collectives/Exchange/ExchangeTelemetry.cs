@@ -158,9 +158,7 @@ internal enum Collective
 {
     AllReduce,
     GatherSlices,
-    SendSlices,
     GatherRecords,
-    Reduce,
     Swap,
 }
 

@@ -24,9 +24,6 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links, MappedMem
     public string Device => Quorum.Members[Rank];
 
     /// <summary>Fault injection for tests; null in production.</summary>
-    public BitFlip? Fault { get; init; }
-
-    /// <summary>Fault injection for tests; null in production.</summary>
     public ScriptedKill? Kill { get; init; }
 
     /// <summary>The running operation. Between two operations, the previous one.</summary>

@@ -30,8 +30,6 @@ internal readonly struct ChunkLayout
 
     public int Count { get; }
 
-    public int ChunkOf(int element) => element / _elements;
-
     public int OwnerOf(int chunk) => chunk % _ranks;
 
     /// <summary>Returns the number of chunks that a rank owns.</summary>
@@ -47,9 +45,3 @@ internal readonly struct ChunkLayout
 
     private static long DivideUp(long dividend, long divisor) => (dividend + divisor - 1) / divisor;
 }
-
-/// <summary>A part of an all-reduce's buffer. One rank computes the sum of this part for all ranks.</summary>
-/// <param name="Start">Index of the first element.</param>
-/// <param name="Length">Number of elements.</param>
-/// <param name="Owner">The rank that computes the sum.</param>
-public readonly record struct SumChunk(int Start, int Length, int Owner);

@@ -166,14 +166,6 @@ public static class SweepFields
             Default = SweepSpecRules.AllShards,
         },
         new(
-            "resources.audit",
-            new FieldRule.Range(0, 1),
-            "Share of shards that a second worker also computes, to find devices that compute wrongly."
-        )
-        {
-            Default = 0.0,
-        },
-        new(
             "resources.priority",
             new FieldRule.Range(-1000, 1000),
             "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."

@@ -144,11 +144,10 @@ internal sealed class SumRoute
     /// <summary>Sums tensors directly between the devices of one process. Null for other routes.</summary>
     public DeviceSums? Devices { get; private init; }
 
-    /// <param name="isAudited">True if the update is audited. Audits and injected faults only work with <see cref="Exchange"/>.</param>
-    public static SumRoute Choose(Communicator communicator, ShardGrid grid, ComputeDevice device, bool isAudited)
+    public static SumRoute Choose(Communicator communicator, ShardGrid grid, ComputeDevice device)
     {
-        var injectsFaults = communicator.Fault is not null || communicator.Kill is not null;
-        if (isAudited || injectsFaults)
+        // The points at which a test kills the process are in the exchange.
+        if (communicator.Kill is not null)
         {
             return Exchange;
         }

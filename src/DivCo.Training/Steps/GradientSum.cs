@@ -56,9 +56,6 @@ internal sealed class GradientSum(
     private bool _copyFailed;
     private Tensor? _fromDevices;
 
-    /// <summary>Number of buckets. The exchange runs one all-reduce for each.</summary>
-    public int Buckets => _stacks.Length;
-
     /// <summary>Removes the shards of the previous update.</summary>
     public void Clear()
     {
@@ -107,24 +104,6 @@ internal sealed class GradientSum(
     /// <summary>Returns the sum over the shards of all ranks, on the device.</summary>
     public Tensor Result() =>
         route.UsesExchange ? device.From<float>(_sum, length) : _fromDevices ?? _tree.Root(grid.Count)!;
-
-    /// <summary>
-    /// Returns the part of the sum that an audit checks: the chunk that contains the given element. Each chunk is added up by one rank for all ranks.
-    /// Call this after <see cref="Exchange"/>.
-    /// </summary>
-    public AuditedSum GetAuditedSum(int element)
-    {
-        var (bucket, within) = Math.DivRem(element, BucketLength);
-        var stack = _stacks[bucket];
-        return AuditedSum.Create(
-            communicator,
-            stack,
-            grid.Count,
-            within,
-            _sum.AsMemory(bucket * BucketLength, stack.Length),
-            $"gradient bucket {bucket}"
-        );
-    }
 
     /// <summary>Copies one bucket, and notifies <see cref="WaitForBucket"/>, even if the copy fails.</summary>
     private void CopyToHost(int bucket)

@@ -1,4 +1,3 @@
-using DivCo.Collectives;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -9,14 +8,7 @@ namespace DivCo.Training.Steps;
 /// Runs the backward passes of shards. A backward pass starts from the gradient of the loss with respect to the shard's outputs, and returns what the
 /// shard contributes to the update's sums.
 /// </summary>
-internal sealed class ShardBackward(
-    GanTask task,
-    GanUpdate update,
-    Communicator communicator,
-    ShardForwards forwards,
-    SliceRows slices,
-    GradientLayout layout
-)
+internal sealed class ShardBackward(GanTask task, GanUpdate update, SliceRows slices, GradientLayout layout)
 {
     /// <summary>Returns the contrastive term of one slice of the batch, and its gradient with respect to the slice's feature vectors.</summary>
     /// <param name="rows">The feature vectors of all shards of the slice.</param>
@@ -26,7 +18,7 @@ internal sealed class ShardBackward(
     /// <param name="output">The result of the shard's forward pass, with its autograd graph.</param>
     /// <param name="slice">The result of <see cref="SliceLoss"/> for the shard's slice. Null if the shard has no feature vectors.</param>
     /// <returns>The shard's contribution to the sums of the update, in the order of <see cref="GradientLayout"/>.</returns>
-    public Tensor Run(long number, int shard, ShardOutput output, LossGradient global, LossGradient? slice)
+    public Tensor Run(int shard, ShardOutput output, LossGradient global, LossGradient? slice)
     {
         using var scope = NewDisposeScope();
         List<Tensor> outputs = [],
@@ -52,28 +44,8 @@ internal sealed class ShardBackward(
             output.NormStatistics,
             task.Grid.NegativeOf(shard) == 0 ? slice?.Terms[0].Value : null
         );
-        if (communicator.Fault is { } fault)
-        {
-            var values = ComputeDevice.Read<float>(part);
-            fault.FlipShard(communicator.Device, number, shard, values);
-            part = task.Device.From<float>(values, values.Length);
-        }
 
         return part.MoveToOuterDisposeScope();
-    }
-
-    /// <summary>
-    /// Repeats the forward and backward pass of a shard for an audit. The shard may belong to another rank. Returns only the hash of the result.
-    /// </summary>
-    public byte[] RunAgain(long number, int shard, Tensor statistics, LossGradient global)
-    {
-        using var scope = NewDisposeScope();
-        task.Release(shard);
-        var output = forwards.Forward(shard);
-        var slice = output.Rows is { } rows ? SliceLoss(statistics, slices.WithRecomputed(shard, rows)) : null;
-        var hash = ShardHash.Compute(output, Run(number, shard, output, global, slice));
-        task.Release(shard);
-        return hash;
     }
 }
 

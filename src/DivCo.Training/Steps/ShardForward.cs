@@ -16,7 +16,7 @@ namespace DivCo.Training.Steps;
 internal sealed class ShardForwards(GanTask task, GanUpdate update, bool recompute)
 {
     /// <summary>Runs the forward pass of a shard in the trial's precision, and keeps its autograd graph. Feature vectors are always float32.</summary>
-    public ShardOutput Forward(int shard)
+    private ShardOutput Forward(int shard)
     {
         using var arithmetic = task.Device.Forward();
         var output = update.Forward(shard);
@@ -60,22 +60,14 @@ internal sealed class ShardForwards(GanTask task, GanUpdate update, bool recompu
 /// slice may be on several ranks. GPUs of one process exchange the vectors directly. Other devices copy them to the host and exchange them there.
 /// </summary>
 /// <param name="route">The route by which ranks exchange sums and feature vectors.</param>
-/// <param name="audited">True if the update may be audited. Then ranks that recompute a shard of another rank need the feature vectors too.</param>
 internal sealed class SliceRows(
     GanUpdate update,
     ShardGrid grid,
     Communicator communicator,
     ComputeDevice device,
-    SumRoute route,
-    bool audited
+    SumRoute route
 )
 {
-    private Dictionary<int, float[]> _own = [];
-    private IReadOnlyDictionary<int, float[]> _known = new Dictionary<int, float[]>();
-
-    /// <summary>Removes the feature vectors of the previous update.</summary>
-    public void Clear() => (_own, _known) = ([], new Dictionary<int, float[]>());
-
     /// <summary>Gathers the feature vectors of all slices to which this rank's shards belong.</summary>
     /// <param name="own">The feature vectors of each shard of this rank. Null for a shard without any.</param>
     /// <returns>For each of these slices, its feature vectors in the order of the shards: [rows, F], float32.</returns>
@@ -89,7 +81,7 @@ internal sealed class SliceRows(
         // Slices that don't have the contrastive term in this step have no feature vectors.
         var slices = own.Where(shard => shard.Rows is not null)
             .ToLookup(shard => grid.SliceOf(shard.Shard), shard => shard.Rows!.detach());
-        if (!audited && slices.All(slice => slice.Count() == grid.Negatives))
+        if (slices.All(slice => slice.Count() == grid.Negatives))
         {
             return slices.ToDictionary(slice => slice.Key, slice => cat([.. slice]));
         }
@@ -111,31 +103,12 @@ internal sealed class SliceRows(
             );
         }
 
-        _own = own.ToDictionary(
+        var onHost = own.ToDictionary(
             shard => shard.Shard,
             shard => shard.Rows is null ? [] : ComputeDevice.Read<float>(shard.Rows)
         );
-        _known = communicator.GatherSlices(operation, grid, _own, update.RowsLength);
-        return slices.ToDictionary(slice => slice.Key, slice => Join(slice.Key, _known, width));
-    }
-
-    /// <summary>Sends feature vectors of this update to ranks that hold no shard of the slice but need them for an audit.</summary>
-    /// <param name="readersOf">The receiving ranks, by slice. All ranks must pass the same value.</param>
-    public void Send(Operation operation, ILookup<int, int> readersOf) =>
-        _known = new Dictionary<int, float[]>(
-            _known
-                .Concat(communicator.SendSlices(operation, grid, _own, update.RowsLength, readersOf))
-                .DistinctBy(shard => shard.Key)
-        );
-
-    /// <summary>
-    /// Returns the feature vectors of a shard's slice. The vectors of the shard itself are replaced with the recomputed vectors in
-    /// <paramref name="rows"/>.
-    /// </summary>
-    public Tensor WithRecomputed(int shard, Tensor rows)
-    {
-        var known = new Dictionary<int, float[]>(_known) { [shard] = ComputeDevice.Read<float>(rows) };
-        return Join(grid.SliceOf(shard), known, rows.shape[1]);
+        var gathered = communicator.GatherSlices(operation, grid, onHost, update.RowsLength);
+        return slices.ToDictionary(slice => slice.Key, slice => Join(slice.Key, gathered, width));
     }
 
     /// <summary>Returns the index of a shard's first feature vector among those of its slice.</summary>
@@ -247,8 +220,4 @@ internal sealed class StatisticsReduction(
         route.UsesExchange
             ? device.From<double>(_sum.AsSpan(0, length), length)
             : _fromDevices ?? _tree.Root(grid.Count)!;
-
-    /// <summary>Returns the sums of the last reduction, for an audit.</summary>
-    public AuditedSum GetAuditedSum() =>
-        AuditedSum.Create<double>(communicator, _stack, grid.Count, 0, _sum, "statistics");
 }

@@ -14,8 +14,7 @@ namespace DivCo.Training.Steps;
 /// </summary>
 internal sealed class UpdateRunner
 {
-    // Numbers of the collectives (exchanges between ranks) within an update. Each bucket of the gradient has its own number. An audit uses the
-    // numbers after the last bucket.
+    // Numbers of the collectives (exchanges between ranks) within an update. Each bucket of the gradient has its own number.
     private const int StatisticsBucket = 0,
         RowsBucket = 1,
         FirstGradientBucket = 2;
@@ -34,16 +33,8 @@ internal sealed class UpdateRunner
     private readonly GradientLayout _layout;
     private readonly GradientSum _gradient;
     private readonly ShardBackward _backward;
-    private readonly ShardAudit? _audit;
 
-    /// <param name="draw">Selects the shards and sums to audit. Null for no audit.</param>
-    public UpdateRunner(
-        GanTask task,
-        GanUpdate update,
-        Communicator communicator,
-        ActivationMemory memory,
-        AuditSampler? draw = null
-    )
+    public UpdateRunner(GanTask task, GanUpdate update, Communicator communicator, ActivationMemory memory)
     {
         var (grid, device) = (task.Grid, task.Device);
         (_update, _grid) = (update, grid);
@@ -56,24 +47,13 @@ internal sealed class UpdateRunner
         var recompute = memory == ActivationMemory.OneShard && _own.Length > 1;
         _forwards = new ShardForwards(task, update, recompute);
 
-        _route = SumRoute.Choose(communicator, grid, device, isAudited: draw is not null);
+        _route = SumRoute.Choose(communicator, grid, device);
         _ahead = FindWorkAhead(task, communicator.Size, keepsOneGraph: recompute);
         _statistics = new StatisticsReduction(update.StatisticsLength, grid, communicator, device, _route);
-        _rows = new SliceRows(update, grid, communicator, device, _route, audited: draw is not null);
+        _rows = new SliceRows(update, grid, communicator, device, _route);
         _layout = new GradientLayout(update);
         _gradient = new GradientSum(_layout.Length, grid, communicator, device, _route);
-        _backward = new ShardBackward(task, update, communicator, _forwards, _rows, _layout);
-        _audit = draw is null
-            ? null
-            : new ShardAudit(
-                draw,
-                update,
-                grid,
-                communicator,
-                _rows,
-                device.HardwareClass,
-                firstBucket: FirstGradientBucket + _gradient.Buckets
-            );
+        _backward = new ShardBackward(task, update, _rows, _layout);
     }
 
     /// <summary>Time during which collectives ran while the device was computing, so that they didn't make the step longer.</summary>
@@ -84,14 +64,10 @@ internal sealed class UpdateRunner
     /// <param name="stop">True if this rank asks all ranks to stop. Only rank 0's request counts.</param>
     /// <returns>The update, ready to be applied. The caller's dispose scope owns its tensors.</returns>
     /// <exception cref="PeerLostException">Another rank is lost. The update can be run again with a new group of ranks.</exception>
-    /// <exception cref="AuditException">Devices computed different bits. The update can be run again without the outvoted device.</exception>
     public UpdateSum Run(long number, bool stop)
     {
         using var scope = NewDisposeScope();
         _gradient.Clear();
-        _rows.Clear();
-        var audited = _audit?.SelectShards(number) ?? [];
-        var hashes = new Dictionary<int, byte[]>();
 
         // 1. Forward passes: compute each shard's statistics, and add up those of all shards.
         var outputs = Array.ConvertAll(_own, shard =>
@@ -124,18 +100,6 @@ internal sealed class UpdateRunner
             _overlap.Run(() => _gradient.Exchange(new Operation(number, FirstGradientBucket)), [.. copies, .. _ahead]);
         }
 
-        if (audited.Count > 0)
-        {
-            _audit!.Check(
-                number,
-                audited,
-                hashes,
-                shard => _backward.RunAgain(number, shard, statistics, global),
-                _layout.Length,
-                element => [_statistics.GetAuditedSum(), _gradient.GetAuditedSum(element)]
-            );
-        }
-
         var sum = _gradient.Result();
         return new UpdateSum(
             sum.narrow(0, 0, _layout.GradientLength).MoveToOuterDisposeScope(),
@@ -160,16 +124,11 @@ internal sealed class UpdateRunner
 
             using var graph = NewDisposeScope();
             var part = _backward.Run(
-                number,
                 shard,
                 _forwards.WithGraph(shard, output),
                 global,
                 slices.GetValueOrDefault(_grid.SliceOf(shard))
             );
-            if (audited.Contains(shard))
-            {
-                hashes.Add(shard, ShardHash.Compute(output, part));
-            }
 
             _gradient.Push(shard, part.MoveToOuterDisposeScope());
             _forwards.Release(shard);

@@ -40,7 +40,6 @@ internal enum StreamPurpose : byte
     SecondCode = 6,
     EvaluationLatent = 7,
     SyntheticData = 8,
-    Audit = 9,
     EvaluationDraw = 20,
     ClassifierOrder = 21,
     Augmentation = 10,

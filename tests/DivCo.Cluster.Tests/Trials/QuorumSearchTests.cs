@@ -24,25 +24,22 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
         Crashes = 2,
         Failures = 1,
         Drains = 1,
-        Disputes = 1,
         Activations = 2,
         LateReports = true,
     };
 
-    /// <summary>Visits every state within the bounds, 95,982 in total.</summary>
+    /// <summary>Visits every state within the bounds.</summary>
     [Theory]
-    [InlineData(2, 0, 2, 2, 1, true, 0)]
-    [InlineData(2, 0, 1, 3, 0, false, 0)]
-    [InlineData(1, 1, 2, 2, 1, true, 0)]
-    [InlineData(2, 0, 1, 2, 1, true, 1)]
+    [InlineData(2, 0, 2, 2, 1, true)]
+    [InlineData(2, 0, 1, 3, 0, false)]
+    [InlineData(1, 1, 2, 2, 1, true)]
     public void Every_state_within_reach_keeps_the_invariants_and_leads_to_the_end(
         int members,
         int joiners,
         int updates,
         int epochs,
         int crashes,
-        bool bitsDependOnEpoch,
-        int disputes
+        bool bitsDependOnEpoch
     ) =>
         Search(
             _small with
@@ -53,11 +50,9 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
                 Epochs = epochs,
                 Crashes = crashes,
                 BitsDependOnEpoch = bitsDependOnEpoch,
-                Disputes = disputes,
             }
         );
 
-    /// <summary>Visits 754,141 states.</summary>
     [Fact]
     [Trait("speed", "long")]
     public void Every_state_with_two_activations_at_once_keeps_the_invariants() =>
@@ -103,7 +98,6 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
     [InlineData(Mutation.SurvivorsBeatCheckpoints)]
     [InlineData(Mutation.BreaksItsPromise)]
     [InlineData(Mutation.ComparesCountsOnly)]
-    [InlineData(Mutation.ForgetsTheVerdict)]
     [Trait("speed", "long")]
     public void A_simpler_protocol_has_a_counter_example(Enum mutation)
     {
@@ -113,7 +107,6 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
                 Updates = 4,
                 Epochs = 4,
                 Activations = 2,
-                Disputes = mutation is Mutation.ForgetsTheVerdict ? 1 : 0,
                 Mutation = (Mutation)mutation,
             }
         );

@@ -28,13 +28,10 @@ public sealed class QuorumWireTests
             Failures = 2,
             Since = DateTimeOffset.UnixEpoch,
             Reason = "because",
-            Judged = 3,
-            Verdict = new QuorumVerdict(3, 7, 2, "b/cpu0", "votes"),
         };
         var text = JsonSerializer.Serialize(state, StateJson.Options);
         var read = JsonSerializer.Deserialize<QuorumState>(text, StateJson.Options)!;
         Assert.Equal(text, JsonSerializer.Serialize(read, StateJson.Options));
-        Assert.Equal((state.Judged, state.Verdict), (read.Judged, read.Verdict));
         Assert.Equal(
             (state.Phase, _commit, _a, state.Since),
             (read.Phase, read.Source!.Commit, read.Members[0], read.Since)
@@ -71,7 +68,6 @@ public sealed class QuorumWireTests
         Assert.Equal(prepare.Members, read.Members);
         var report = new QuorumReport("1", 4, QuorumMemberPhase.PeerLost, _commit, true, "b/cpu0", "lost")
         {
-            Verdict = new QuorumVerdict(3, 7, null, "b/cpu0", "votes"),
             Obstacle = new("cannot write"),
             Updates = 9,
         };

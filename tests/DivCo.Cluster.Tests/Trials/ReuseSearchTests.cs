@@ -111,10 +111,7 @@ public sealed class ReuseSearchTests : IDisposable
         method.GetGenericArguments()[0] == typeof(IDevicePoolGrain)
             ? StubGrain.Create<IDevicePoolGrain>(
                 (_, _) =>
-                    Task.FromResult<IReadOnlyList<DeviceUse>>([
-                        new DeviceUse(_other, null, null),
-                        new DeviceUse(_own, null, null),
-                    ])
+                    Task.FromResult<IReadOnlyList<DeviceUse>>([new DeviceUse(_other, null), new DeviceUse(_own, null)])
             )
             : StubGrain.Create<IWorkerGrain>(
                 (_, _) =>

@@ -52,7 +52,6 @@ public sealed class SweepDefaultsTests
             (0.001, 2e-4, 128, 2),
             (complete.Trial.Radius, complete.Trial.Optimizer.Lr, complete.Trial.Model.Width, complete.Trial.Shards.Data)
         );
-        Assert.Equal((true, 0.0), (complete.Resources.HasAudit, complete.Resources.Audit));
     }
 
     [Fact]

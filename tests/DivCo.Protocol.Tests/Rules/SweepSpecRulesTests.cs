@@ -27,13 +27,6 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"resources": {"workers": 0}}""", "resources.workers", "at least 1")]
     [InlineData("""{"resources": {"workers": 3}}""", "resources.workers", "at most 2 workers")]
     [InlineData(
-        """{"resources": {"audit": 1.5}}""",
-        "resources.audit",
-        "1.5 is out of range; must be at least 0 and at most 1"
-    )]
-    [InlineData("""{"resources": {"audit": -0.01}}""", "resources.audit", "at least 0")]
-    [InlineData("""{"resources": {"audit": "NaN"}}""", "resources.audit", "at most 1")]
-    [InlineData(
         """{"resources": {"elastic": {"min": 0}}}""",
         "resources.elastic.min",
         "at least 1 and at most resources.workers (1)"

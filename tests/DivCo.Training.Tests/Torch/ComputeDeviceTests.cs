@@ -1,4 +1,6 @@
 using System.Runtime.InteropServices;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
@@ -17,15 +19,15 @@ namespace DivCo.Training.Tests.Torch;
 [Trait("speed", "slow")]
 public sealed class ComputeDeviceTests(ITestOutputHelper output)
 {
-    /// <summary>Devices of one process exchange tensors directly. With an audit, their sums go through the host, as between processes.</summary>
+    /// <summary>Devices of one process exchange tensors directly. With a scripted kill, their sums go through the host, as between processes.</summary>
     [Theory]
-    [InlineData(1, 1, 1, 0, 2)]
-    [InlineData(2, 2, 2, 0.1, 1)]
+    [InlineData(1, 1, 1, false, 2)]
+    [InlineData(2, 2, 2, true, 1)]
     public void A_training_has_the_same_bits_on_another_device(
         int data,
         int negatives,
         int workers,
-        double audit,
+        bool throughHost,
         int steps
     )
     {
@@ -37,7 +39,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         };
         Assert.Equal(
             Train(config, TestTrials.Modes, ComputeDevice.Cpu).StateHash,
-            Train(config, TestTrials.Modes, LazyDevice.Device, workers, audit).StateHash
+            Train(config, TestTrials.Modes, LazyDevice.Device, workers, throughHost).StateHash
         );
 
         // The training also generated pictures and metrics. It must never read from the device while it
@@ -48,7 +50,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     [Fact]
     [Trait("speed", "long")]
     public void Three_workers_with_sharded_negatives_have_the_same_bits_on_another_device() =>
-        A_training_has_the_same_bits_on_another_device(data: 4, negatives: 2, workers: 3, audit: 0, steps: 1);
+        A_training_has_the_same_bits_on_another_device(data: 4, negatives: 2, workers: 3, throughHost: false, steps: 1);
 
     [Fact]
     public void A_paired_training_has_the_same_bits_on_another_device()
@@ -304,14 +306,16 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         Dataset dataset,
         ComputeDevice device,
         int workers = 1,
-        double audit = 0
+        bool throughHost = false
     )
     {
         using var folder = new TrainingFolder
         {
             Data = dataset,
             Device = device,
-            Audit = audit,
+            Hub = throughHost
+                ? new ExchangeHub { Kill = ScriptedKill.Parse("device=nobody,update=0,phase=before_send") }
+                : null,
         };
         folder.Run(config with { CheckpointEvery = config.Steps, ReportEvery = 1 }, workers);
         return folder;

@@ -21,7 +21,6 @@ tests:
       - {series: 'divco_server_missing{instance="b:7402"}', values: "0x50 1x1 0x190"}
       - {series: 'divco_device_count{divco_state="free", instance="b:7402"}', values: "0x30 2x30 0x90 3x90"}
       - {series: 'divco_device_count{divco_state="lost", instance="b:7402"}', values: "0x240"}
-      - {series: 'divco_device_count{divco_state="quarantined", instance="b:7402"}', values: "0x240"}
       - {series: 'divco_redis_up{instance="a:7402"}', values: "1x150 0 1x90"}
       - {series: 'divco_records_lost{instance="a:7402"}', values: "0x240"}
       # One trial waits for over an hour although devices are free, because it needs more. At times, many wait for busy devices or for their own sweep.
@@ -310,25 +309,6 @@ tests:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m
         exp_samples: [{labels: '{alertname="DivcoDeviceLost"}', value: 1}]
-
-  - name: a device in quarantine
-    interval: 1m
-    input_series:
-      - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
-      - {series: 'divco_device_count{divco_state="quarantined", instance="a:7402"}', values: "0x10 1x10"}
-    alert_rule_test:
-      - {eval_time: 10m, alertname: DivcoDeviceQuarantined}
-      - eval_time: 11m
-        alertname: DivcoDeviceQuarantined
-        exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations:
-              summary: "a device computed different results than its peers (1 in total)"
-              runbook: "Run divco devices to see the evidence. Test the hardware before you run divco devices clear DEVICE."
-    promql_expr_test:
-      - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="DivcoDeviceQuarantined"}', value: 1}]
 
   - name: a trial that makes no progress on its devices
     interval: 1m

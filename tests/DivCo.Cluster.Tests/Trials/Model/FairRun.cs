@@ -14,15 +14,14 @@ internal static class FairRun
     public static string? Outcome(QuorumModel model, ModelState state)
     {
         state = state.Copy();
-        (state.Crashes, state.Failures, state.Drains, state.Disputes, state.ActivationFaults) = (0, 0, 0, 0, 1);
-        state.Leased = ((1 << state.Workers.Length) - 1) & ~state.EverOutvoted;
+        (state.Crashes, state.Failures, state.Drains, state.ActivationFaults) = (0, 0, 0, 1);
+        state.Leased = (1 << state.Workers.Length) - 1;
         state.Activations = [null, null];
         state.Activations[0] = TrialMoves.Read(state);
         for (var round = 0; round < Rounds; round++)
         {
             state = RunThreads(model, state);
             state = Poll(model, state);
-            state = state.Record.Verdict is null ? state : model.Apply(state, new Move(MoveKind.Quarantine))!;
             for (var message = 0; message < state.Messages.Length; message++)
             {
                 state = model.Apply(state, new Move(MoveKind.Deliver, message))!;
@@ -102,11 +101,6 @@ internal static class FairRun
                 : null;
         }
 
-        if (WorkerMoves.Disputed(state, thread, options) is { } outvoted)
-        {
-            return new Move(MoveKind.Dispute, index, outvoted);
-        }
-
         if (WorkerMoves.CanCommit(state, thread, options))
         {
             return new Move(MoveKind.Commit, index);
@@ -133,9 +127,6 @@ internal static class FairRun
     {
         var participant = state.Workers[peer].Participant;
         return participant.Promised != epoch
-            || participant.Phase
-                is QuorumMemberPhase.PeerLost
-                    or QuorumMemberPhase.Failed
-                    or QuorumMemberPhase.AuditFailed;
+            || participant.Phase is QuorumMemberPhase.PeerLost or QuorumMemberPhase.Failed;
     }
 }

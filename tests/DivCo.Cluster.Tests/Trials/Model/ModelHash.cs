@@ -59,12 +59,6 @@ internal struct ModelHash
             hash.Add(count);
         }
 
-        hash.Add((ulong)state.Disputes, (ulong)state.EverOutvoted);
-        foreach (var verdict in state.Verdicts)
-        {
-            hash.Add(verdict is { } found ? (((ulong)(uint)found.Update + 1) << 8) | (uint)found.Outvoted : 0);
-        }
-
         foreach (var started in state.Started)
         {
             hash.Add(started is { } start ? start.Holds + 1 : 0, (ulong)(started?.Updates ?? 0));
@@ -112,9 +106,6 @@ internal struct ModelHash
         Add(third);
     }
 
-    private static ulong Compute(QuorumVerdict? verdict) =>
-        verdict is null ? 0 : ((ulong)verdict.Epoch << 16) | ((ulong)verdict.Update << 8) | verdict.Outvoted![0];
-
     private void Add(Device? device) => Add(device is null ? 0UL : ((ulong)device.Id[0] << 8) | device.Incarnation[0]);
 
     private void Add(IReadOnlyList<Device> devices)
@@ -154,7 +145,6 @@ internal struct ModelHash
     private void Add(QuorumState state)
     {
         Add(state.Epoch, (ulong)state.Phase, (ulong)(uint)state.Failures | ((ulong)(state.LeftOut?[0] ?? '-') << 8));
-        Add(state.Judged, Compute(state.Verdict));
         Add(state.Candidates);
         Add(state.Members);
         Add(state.Source);
@@ -170,7 +160,6 @@ internal struct ModelHash
                 ((ulong)(report.LostPeer?[0] ?? '-') << 1) | (report.Leaving ? 1UL : 0)
             );
             Add(report.Commit);
-            Add(Compute(report.Verdict));
         }
     }
 
@@ -180,7 +169,6 @@ internal struct ModelHash
         Add(worker.Participant.Assignment);
         Add(worker.Holds is { } holds ? holds + 2 : 1, worker.Answered);
         Add(worker.AnsweredCommit);
-        Add((ulong)worker.Heard);
         if (worker.Thread is { } thread)
         {
             Add(

@@ -28,9 +28,6 @@ internal sealed record ModelOptions
 
     public int Drains { get; init; }
 
-    /// <summary>Number of updates in which an audit finds a worker whose result differs from that of the others.</summary>
-    public int Disputes { get; init; }
-
     /// <summary>Number of times that an activation of the trial dies, or that a second one starts while the first is still running.</summary>
     public int Activations { get; init; } = 1;
 
@@ -75,11 +72,6 @@ internal enum Mutation
 
     /// <summary>Workers execute commands of an old epoch, although they have already agreed to a newer one.</summary>
     BreaksItsPromise,
-
-    /// <summary>
-    /// When a worker halts for the next epoch, it forgets which device the last audit outvoted. So it no longer reports that device to the trial.
-    /// </summary>
-    ForgetsTheVerdict,
 
     /// <summary>The member with the most updates sends its state to the others, even if another member has updates from a newer epoch.</summary>
     ComparesCountsOnly,

@@ -44,14 +44,6 @@ internal sealed class ModelState
 
     public int ActivationFaults { get; set; }
 
-    public int Disputes { get; set; }
-
-    /// <summary>For each quorum epoch, the update whose audit failed, and the worker that the audit outvoted.</summary>
-    public (int Update, int Outvoted)?[] Verdicts { get; set; } = [];
-
-    /// <summary>Bit mask of all devices that an audit has outvoted, according to any earlier or current version of the trial's record.</summary>
-    public int EverOutvoted { get; set; }
-
     /// <summary>Description of the invariant that this state violates. Null if it violates none.</summary>
     public string? Violation { get; set; }
 
@@ -61,17 +53,6 @@ internal sealed class ModelState
         copy.Activations = [.. Activations];
         copy.Workers = [.. Workers];
         return copy;
-    }
-
-    public (int Update, int Outvoted)? VerdictOf(uint epoch) => epoch < Verdicts.Length ? Verdicts[epoch] : null;
-
-    public void RecordVerdict(uint epoch, int update, int outvoted)
-    {
-        var next = new (int, int)?[Math.Max(Verdicts.Length, (int)epoch + 1)];
-        Verdicts.CopyTo(next, 0);
-        next[epoch] = (update, outvoted);
-        Verdicts = next;
-        Disputes--;
     }
 
     public int ContributedBy(uint epoch, int worker)

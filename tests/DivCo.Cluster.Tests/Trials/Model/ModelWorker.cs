@@ -24,9 +24,6 @@ internal sealed record ModelWorker(int Index, int Incarnation, QuorumParticipant
 
     public QuorumCommit? AnsweredCommit { get; init; }
 
-    /// <summary>Bit mask of the devices that an audit has outvoted, as far as this process knows.</summary>
-    public int Heard { get; init; }
-
     public Device Device => DeviceOf(Index, Incarnation);
 
     public static ModelWorker Fresh(int index, int incarnation)

@@ -22,19 +22,12 @@ internal enum MoveKind
     /// <summary>Like <see cref="LookLate"/>, but one worker hasn't answered in all that time, because it's dead, paused or disconnected.</summary>
     LookPast,
 
-    /// <summary>An activation asks the pool to quarantine the device that an audit outvoted.</summary>
-    Quarantine,
     Activate,
     ActivationDies,
     Deliver,
     Commit,
     LoseAPeer,
 
-    /// <summary>
-    /// An audit finds that a member has computed a wrong result. The members learn
-    /// of this verdict at different times, and none of them commits the update.
-    /// </summary>
-    Dispute,
     Complete,
     Leave,
     ReceiveHalf,

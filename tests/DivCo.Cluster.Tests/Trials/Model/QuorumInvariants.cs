@@ -19,15 +19,6 @@ internal static class QuorumInvariants
         var holds = worker.Holds!.Value;
         var commit = worker.Participant.Commit!;
 
-        // 0. A quorum has no member that an earlier audit outvoted, as far as the trial's record or any member knows.
-        var outvoted = state
-            .Workers.Where(member => (members & (1 << member.Index)) != 0)
-            .Aggregate(state.EverOutvoted, (all, member) => all | member.Heard);
-        if ((members & outvoted) != 0)
-        {
-            state.Violation ??= $"{who} on {members:b}, of which {members & outvoted:b} were outvoted";
-        }
-
         // 1. The worker's state contains every update exactly once, and as many as the worker
         // reports. So no sample was lost or used twice, and the state isn't a mix of two states.
         if (!History.IsWhole(holds, commit.Updates))

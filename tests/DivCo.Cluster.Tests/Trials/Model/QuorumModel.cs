@@ -34,7 +34,6 @@ internal sealed class QuorumModel(ModelOptions options)
             Failures = options.Failures,
             Drains = options.Drains,
             ActivationFaults = options.Activations,
-            Disputes = options.Disputes,
         };
         for (var rank = 0; rank < options.Members; rank++)
         {
@@ -97,7 +96,7 @@ internal sealed class QuorumModel(ModelOptions options)
             ? $"{Describe(state.Messages[move.Actor].Command)} arrives at {state.Messages[move.Actor].Command.Member.Id}"
         : move.Kind <= MoveKind.ActivationDies || move.Kind == MoveKind.WriteCheckpoint
             ? $"activation {move.Actor}: {move.Kind}{(move.Kind is MoveKind.LookWithout or MoveKind.LookBack or MoveKind.LookPast ? $" {(char)('a' + move.Other)}" : "")}"
-        : $"{(char)('a' + move.Actor)}: {move.Kind}{(move.Kind == MoveKind.Dispute ? $" over {(char)('a' + move.Other)}" : "")}";
+        : $"{(char)('a' + move.Actor)}: {move.Kind}";
 
     private static string Describe(QuorumCommand command) =>
         command is Prepare prepare

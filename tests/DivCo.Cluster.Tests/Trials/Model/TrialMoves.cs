@@ -41,11 +41,6 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
                 }
             }
 
-            if (activation.State.Verdict is not null)
-            {
-                moves.Add(new Move(MoveKind.Quarantine, slot));
-            }
-
             if (state.ActivationFaults > 0)
             {
                 moves.Add(new Move(MoveKind.ActivationDies, slot));
@@ -85,9 +80,6 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
             case MoveKind.ActivationDies:
                 state.ActivationFaults--;
                 state.Activations[slot] = null;
-                return true;
-            case MoveKind.Quarantine:
-                Quarantine(slot);
                 return true;
             case MoveKind.WriteCheckpoint:
                 var thread = Rank0(state.Activations[slot]!, state)!;
@@ -140,7 +132,6 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
         {
             state.Record = decision.State with { Since = _now };
             state.Version++;
-            state.EverOutvoted |= decision.State.Verdict is { Outvoted: { } outvoted } ? 1 << (outvoted[0] - 'a') : 0;
             polled = polled with { State = state.Record, Version = state.Version };
             written = true;
         }
@@ -152,25 +143,6 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
         }
 
         return true;
-    }
-
-    /// <summary>
-    /// Asks the pool to quarantine the device that an audit outvoted. Then writes the record, unless another activation
-    /// has changed it. Several activations may ask for the same quarantine, and each may ask more than once.
-    /// </summary>
-    private void Quarantine(int slot)
-    {
-        var activation = state.Activations[slot]!;
-        state.Leased &= ~(1 << (activation.State.Verdict!.Outvoted![0] - 'a'));
-        if (activation.Version != state.Version)
-        {
-            state.Activations[slot] = null;
-            return;
-        }
-
-        state.Record = activation.State with { Verdict = null };
-        state.Version++;
-        state.Activations[slot] = activation with { State = state.Record, Version = state.Version };
     }
 
     private ModelActivation ReceiveReports(ModelActivation activation, Move move)

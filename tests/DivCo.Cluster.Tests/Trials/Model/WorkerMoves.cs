@@ -12,10 +12,7 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
         var worker = state.Workers[index];
         if ((state.Leased & (1 << index)) == 0)
         {
-            if ((state.EverOutvoted & (1 << index)) == 0)
-            {
-                Add(MoveKind.Lease);
-            }
+            Add(MoveKind.Lease);
 
             return;
         }
@@ -43,14 +40,6 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
         if (thread.Trains && CanCommit(state, thread, options))
         {
             Add(MoveKind.Commit);
-        }
-
-        if (thread.Trains)
-        {
-            foreach (var outvoted in Outvotable(state, thread, options))
-            {
-                Add(MoveKind.Dispute, outvoted);
-            }
         }
 
         if (thread.Cancelled)
@@ -87,40 +76,10 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
     }
 
     /// <summary>
-    /// Returns whether the thread can commit: all members have sent their gradients, and no audit has failed in
-    /// this quorum epoch. The commit itself may follow at any later time, as if the gradients had arrived late.
+    /// Returns whether the thread can commit: all members have sent their gradients.
+    /// The commit itself may follow at any later time, as if the gradients had arrived late.
     /// </summary>
-    public static bool CanCommit(ModelState state, ModelThread thread, ModelOptions options) =>
-        AllSent(state, thread, options) && state.VerdictOf(thread.Epoch) is null;
-
-    /// <summary>Returns the worker that the audit of the thread's current update outvoted. Null if there is no such verdict.</summary>
-    public static int? Disputed(ModelState state, ModelThread thread, ModelOptions options) =>
-        state.VerdictOf(thread.Epoch) is { } verdict
-        && verdict.Update == thread.Updates
-        && AllSent(state, thread, options)
-            ? verdict.Outvoted
-            : null;
-
-    /// <summary>
-    /// Lists the workers that the audit of the current update could still outvote. If a rank already has a verdict, only the worker
-    /// in that verdict is left, because all ranks reach the same verdict. If a rank has committed the update, no worker is left.
-    /// </summary>
-    private static IEnumerable<int> Outvotable(ModelState state, ModelThread thread, ModelOptions options)
-    {
-        if (state.VerdictOf(thread.Epoch) is not null)
-        {
-            return Disputed(state, thread, options) is { } known ? [known] : [];
-        }
-
-        var committed = Enumerable
-            .Range(0, state.Workers.Length)
-            .Any(member => state.ContributedBy(thread.Epoch, member) > thread.Updates + 1);
-        return state.Disputes > 0 && !committed && AllSent(state, thread, options)
-            ? Enumerable.Range(0, state.Workers.Length).Where(member => (thread.Members & (1 << member)) != 0)
-            : [];
-    }
-
-    private static bool AllSent(ModelState state, ModelThread thread, ModelOptions options)
+    public static bool CanCommit(ModelState state, ModelThread thread, ModelOptions options)
     {
         for (var member = 0; member < state.Workers.Length; member++)
         {
@@ -157,29 +116,6 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
                 break;
             case MoveKind.LoseAPeer:
                 Leave(worker, QuorumExit.PeerLost, Held(worker), ModelWorker.DeviceOf(move.Other, 0).Id);
-                break;
-            case MoveKind.Dispute:
-                if (state.VerdictOf(thread!.Epoch) is null)
-                {
-                    state.RecordVerdict(thread.Epoch, thread.Updates, move.Other);
-                }
-
-                var verdict = new QuorumVerdict(
-                    thread.Epoch,
-                    thread.Updates,
-                    null,
-                    ModelWorker.DeviceOf(move.Other, 0).Id,
-                    ""
-                );
-                Leave(
-                    worker with
-                    {
-                        Heard = worker.Heard | (1 << move.Other),
-                    },
-                    QuorumExit.AuditFailed,
-                    Held(worker),
-                    verdict: verdict
-                );
                 break;
             case MoveKind.Complete:
                 Leave(worker, QuorumExit.Completed, Held(worker));
@@ -242,16 +178,7 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
             return;
         }
 
-        worker = worker with
-        {
-            Participant =
-                options.Mutation == Mutation.ForgetsTheVerdict && command is Halt
-                    ? step.State with
-                    {
-                        Verdict = null,
-                    }
-                    : step.State,
-        };
+        worker = worker with { Participant = step.State };
         switch (step.Action)
         {
             case QuorumAction.Cancel when options.Mutation == Mutation.AnswersBeforeTheThreadLeft:
@@ -324,17 +251,11 @@ internal sealed class WorkerMoves(ModelState state, ModelOptions options)
         }
     }
 
-    private void Leave(
-        ModelWorker worker,
-        QuorumExit how,
-        QuorumCommit? held,
-        string? lostPeer = null,
-        QuorumVerdict? verdict = null
-    )
+    private void Leave(ModelWorker worker, QuorumExit how, QuorumCommit? held, string? lostPeer = null)
     {
         // Some mutations of the protocol report the end of a thread too early, so the participant already knows it.
         var participant = worker.Participant.HasThread
-            ? worker.Participant.AfterExit(how, held, "", lostPeer, verdict)
+            ? worker.Participant.AfterExit(how, held, "", lostPeer)
             : worker.Participant;
         worker = worker with { Participant = participant, Thread = null };
 

@@ -1,0 +1,135 @@
+using System.Diagnostics;
+using System.Globalization;
+
+namespace DivCo.Collectives.Exchange;
+
+/// <summary>The points of an update (one optimizer step) at which a process can be killed.</summary>
+public enum KillPhase
+{
+    /// <summary>The rank has computed its gradients, but hasn't sent any.</summary>
+    BeforeSend,
+
+    /// <summary>
+    /// The rank has received the first part of a peer's gradients, or of the sum. After the kill, some ranks may finish the
+    /// update while others can't.
+    /// </summary>
+    AfterFirstChunk,
+
+    /// <summary>The rank has applied the update to its weights, but hasn't reported it yet.</summary>
+    AfterCommit,
+}
+
+/// <summary>
+/// Fault injection: kills this process with SIGKILL at an exact point of one update. No signal from another process could
+/// be timed so precisely. Only tests and an environment variable can request this, never the spec of a sweep.
+/// </summary>
+public sealed class ScriptedKill
+{
+    /// <summary>
+    /// Name of the environment variable. Its value is a text such as <c>device=silo/cpu1,update=7,phase=after_commit</c>. With
+    /// <c>error=words</c>, the rank's thread throws an exception with these words instead, as after an error in libtorch.
+    /// </summary>
+    public const string Variable = "DIVCO_FAULT_KILL";
+
+    /// <summary>Number of the first collective in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
+    private const int FirstGradientBucket = 2;
+
+    private static readonly Dictionary<string, KillPhase> _phases = new()
+    {
+        ["before_send"] = KillPhase.BeforeSend,
+        ["after_first_chunk"] = KillPhase.AfterFirstChunk,
+        ["after_commit"] = KillPhase.AfterCommit,
+    };
+
+    private readonly string _text;
+
+    private ScriptedKill(string text) => _text = text;
+
+    /// <summary>
+    /// A device id, or the name of a silo (server process) followed by a slash. With a
+    /// slash, the first device of the silo that reaches the point triggers the fault.
+    /// </summary>
+    public required string Device { get; init; }
+
+    /// <summary>Number of the update, counted from 0 since the trial began. One training step can have several updates.</summary>
+    public required long Update { get; init; }
+
+    public required KillPhase Phase { get; init; }
+
+    /// <summary>Ends the process with SIGKILL, or throws the configured error. Tests replace it.</summary>
+    internal Action End { get; set; } = Process.GetCurrentProcess().Kill;
+
+    /// <exception cref="FormatException">The text doesn't have the format of <see cref="Variable"/>.</exception>
+    public static ScriptedKill Parse(string text)
+    {
+        ArgumentNullException.ThrowIfNull(text);
+        var fields = Split(text) ?? [];
+        var error = fields.Remove("error", out var words) ? words : null;
+        return
+            fields.Count == 3
+            && fields.TryGetValue("device", out var device)
+            && long.TryParse(
+                fields.GetValueOrDefault("update"),
+                NumberStyles.None,
+                CultureInfo.InvariantCulture,
+                out var update
+            )
+            && _phases.TryGetValue(fields.GetValueOrDefault("phase", ""), out var phase)
+            ? new ScriptedKill(text)
+            {
+                Device = device,
+                Update = update,
+                Phase = phase,
+                End = error is null
+                    ? Process.GetCurrentProcess().Kill
+                    : () => throw new InvalidOperationException(error),
+            }
+            : throw new FormatException(
+                $"{Variable}: invalid value '{text}'; expected device=<id, or silo/>,update=<n>,phase=<{string.Join('|', _phases.Keys)}>, optionally with error=<words>."
+            );
+    }
+
+    /// <returns>The fault that <see cref="Variable"/> describes. Null if the variable isn't set.</returns>
+    /// <exception cref="FormatException">The variable's value is malformed.</exception>
+    public static ScriptedKill? FromEnvironment() =>
+        Environment.GetEnvironmentVariable(Variable) is { Length: > 0 } text ? Parse(text) : null;
+
+    /// <summary>Kills the process if the device, update and phase match.</summary>
+    public void TriggerAt(string device, long update, KillPhase phase)
+    {
+        if (
+            phase == Phase
+            && update == Update
+            && (device == Device || (Device.EndsWith('/') && device.StartsWith(Device, StringComparison.Ordinal)))
+        )
+        {
+            End();
+        }
+    }
+
+    public override string ToString() => _text;
+
+    internal void TriggerAt(string device, Operation operation, KillPhase phase)
+    {
+        if (operation.Bucket == FirstGradientBucket)
+        {
+            TriggerAt(device, operation.Update, phase);
+        }
+    }
+
+    /// <summary>Parses <c>name=value,name=value</c>. Null if the text is malformed or repeats a name.</summary>
+    private static Dictionary<string, string>? Split(string text)
+    {
+        var fields = new Dictionary<string, string>();
+        foreach (var field in text.Split(','))
+        {
+            var parts = field.Split('=', 2);
+            if (parts.Length != 2 || !fields.TryAdd(parts[0].Trim(), parts[1].Trim()))
+            {
+                return null;
+            }
+        }
+
+        return fields;
+    }
+}
