@@ -130,17 +130,6 @@ internal static class CommandTree
                 Arguments.Results,
             }.WithAction(invoke, WhyCommand.RunAsync),
             new Command(
-                "replay",
-                "Repeat all decisions of a sweep and report the first difference, or simulate another stopping rule or search method."
-            )
-            {
-                Arguments.Sweep,
-                ReplayCommand.Rule,
-                ReplayCommand.Method,
-                Arguments.Results,
-                Arguments.ServerPath,
-            }.WithAction(invoke, ReplayCommand.RunAsync),
-            new Command(
                 "top",
                 "Show running sweeps, trials and devices. At a terminal, refreshes until Ctrl-C."
             ).WithAction(invoke, TopCommand.RunAsync),

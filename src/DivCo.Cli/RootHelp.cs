@@ -15,7 +15,7 @@ internal static class RootHelp
             "Monitor and control sweeps",
             ["list", "get", "watch", "top", "board", "stop", "resume", "extend", "add", "delete"]
         ),
-        ("Understand results", ["why", "history", "logs", "evaluate", "replay"]),
+        ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "import", "schema"]),
         ("Servers", ["serve", "submit", "devices", "usage", "token", "certs", "restore"]),

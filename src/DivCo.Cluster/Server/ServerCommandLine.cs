@@ -38,7 +38,6 @@ internal static class ServerCommandLine
         root.Subcommands.Add(CheckNetworkCommand.Create());
         root.Subcommands.Add(NetworksCommand.Create());
         root.Subcommands.Add(MeasureCommand.Create());
-        root.Subcommands.Add(ReplayCommand.Create());
         root.Subcommands.Add(CreateRestore());
         root.SetAction(
             async (parsed, cancellation) =>

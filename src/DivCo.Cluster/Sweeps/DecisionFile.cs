@@ -5,7 +5,7 @@ namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
 /// The file decisions.jsonl in a sweep's results folder. It lists everything that the sweep knew and
-/// decided, for users and for divco replay. Each line is first written to the sweep's journal (see
+/// decided, for users and for divco restore. Each line is first written to the sweep's journal (see
 /// <see cref="SweepRecord"/>), and stays there until this file is flushed to disk. So a crash loses no line.
 /// </summary>
 internal sealed class DecisionFile(string folder)

@@ -28,10 +28,6 @@ public sealed class SweepReplayTests : IDisposable
         Assert.Null(replay.Turn);
         Assert.InRange(replay.Decisions, state.Trials.Count, 1000);
 
-        // Another release may word its reasons differently. That doesn't count as a different decision.
-        var reworded = events.Select(one => one with { Proposed = one.Proposed is null ? null : "reworded" });
-        Assert.Null(SweepReplay.Check(reworded).Turn);
-
         // If one result is changed, a search method that learns from results decides
         // differently from then on. The check must find the first decision that differs.
         var changed = events.FindIndex(one => one.Trial == 3 && one.Values is not null);
@@ -67,47 +63,6 @@ public sealed class SweepReplayTests : IDisposable
         var replay = SweepReplay.Check(DecisionFile.Read(Path));
         Assert.Equal(("", "", null), (replay.Written, replay.Again, replay.Turn));
         Assert.InRange(replay.Decisions, 5, 1000);
-    }
-
-    [Fact]
-    public async Task Another_rule_and_another_method_are_tried_over_the_recorded_curves()
-    {
-        var state = await Run("random", early: false);
-        var events = DecisionFile.Read(Path).ToList();
-        var best = state.Trials.MinBy(trial => trial.Parameters.Fields["lambda_contra"].NumberValue)!.Index;
-        var was = WhatIf.FromRecording(events);
-        Assert.Equal(
-            (30, 30 * 100L, (int?)best, (int?)(best + 1), 0),
-            (was.Trials, was.Steps, was.Best, was.BestBegun, was.CutShort)
-        );
-        Assert.Equal(was, WhatIf.Simulate(events, rule: null, method: null));
-
-        var halved = WhatIf.Simulate(
-            events,
-            new EarlyTerminate
-            {
-                Type = "asha",
-                MinSteps = 20,
-                Eta = 3,
-            },
-            method: null
-        );
-        Assert.Equal((30, (int?)best, 0), (halved.Trials, halved.Best, halved.CutShort));
-        Assert.InRange(halved.Steps, 30 * 20, 30 * 60);
-
-        // A search method that learns from results would have started the best of the thirty trials at least as early as the random search did.
-        var learned = WhatIf.Simulate(events, rule: null, "auto");
-        Assert.Equal((30, (int?)best), (learned.Trials, learned.Best));
-        Assert.InRange(learned.BestBegun!.Value, 1, was.BestBegun!.Value);
-    }
-
-    [Fact]
-    public async Task Trials_that_were_stopped_early_count_with_their_last_known_value()
-    {
-        var state = await Run("random", early: true);
-        var whole = WhatIf.Simulate([.. DecisionFile.Read(Path)], rule: null, method: null);
-        Assert.Equal(state.Trials.Count(trial => trial.Step < 100), whole.CutShort);
-        Assert.Equal(state.Trials.Sum(trial => trial.Step), whole.Steps);
     }
 
     public void Dispose() => _folder.Dispose();

@@ -54,12 +54,6 @@ public sealed class SweepLifeTests
             Assert.Equal(undisturbed[trial.Id.Split('/')[1]], trial.Checkpoint.WeightsSha256)
         );
         Assert.Contains("drawn at random", (await scenario.Run("why", "asha/0")).Output, StringComparison.Ordinal);
-
-        // After all that, each decision is recorded once and can be reproduced.
-        var replay = await scenario.Run("replay", "asha");
-        replay.MustSucceed();
-        Assert.Matches(@"^\d+ decisions are the same as recorded", replay.Output);
-        Assert.Matches(@"simulated +9 +540 ", (await scenario.Run("replay", "whole", "--with", "none")).Output);
     }
 
     /// <summary>

@@ -1,7 +1,9 @@
-namespace DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Sweeps;
+
+namespace DivCo.Cluster.Tests.Sweeps;
 
 /// <summary>
-/// A check that this release makes the same decisions as a recorded sweep. It repeats each decision
+/// A check that decisions.jsonl contains everything that decisions depend on. It repeats each decision
 /// with the facts that the sweep knew at the time, and finds the first difference. Pure functions.
 /// </summary>
 internal static class SweepReplay
@@ -9,7 +11,7 @@ internal static class SweepReplay
     /// <param name="Decisions">Number of decisions that were repeated with the same result.</param>
     /// <param name="Turn">Number of the turn (round of decisions) with the first difference. Null if all decisions are the same.</param>
     /// <param name="Written">The first recorded decision that differs. Empty if the recorded sweep made none.</param>
-    /// <param name="Again">The decision that this release makes instead. Empty if this release makes none.</param>
+    /// <param name="Again">The decision that the replay makes instead. Empty if it makes none.</param>
     internal sealed record Outcome(int Decisions, long? Turn = null, string Written = "", string Again = "");
 
     /// <param name="events">All lines of decisions.jsonl, in their order.</param>
@@ -69,8 +71,7 @@ internal static class SweepReplay
     }
 
     /// <summary>
-    /// Returns decisions as text, so that they can be compared. Leaves out their turn, time
-    /// and reasons. Two releases may phrase the reason for the same decision differently.
+    /// Returns decisions as text, so that they can be compared. Leaves out their turn, time and reasons.
     /// </summary>
     private static List<string> FormatDecisions(IEnumerable<SweepEvent> events) =>
         [
