@@ -38,12 +38,6 @@ internal sealed class SweepService(
                 ? request.Id
                 : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
         var known = await _admission.Check(id, spec, existing: null, context);
-        if (spec.WarmStart is { } warm && await GetCoordinator(warm.Sweep).Get(withTrials: false) is null)
-        {
-            throw ApiErrors.InvalidSpec([
-                new("warm_start.sweep", $"this cluster has no sweep '{warm.Sweep}'; 'divco list' shows its sweeps"),
-            ]);
-        }
 
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         var isTaken = await Submit(known);

@@ -68,13 +68,9 @@ internal sealed class CoordinatorGrain(
         }
 
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        var earlier = spec.WarmStart is { } warm
-            ? await GrainFactory.GetGrain<ICoordinatorGrain>(warm.Sweep).GetEarlierTrials(spec)
-            : null;
         await Start(
             SweepPlan.Create(spec, time.GetUtcNow(), trace) with
             {
-                Earlier = earlier ?? [],
                 SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
                 Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
                 Fresh = fresh,
@@ -111,9 +107,6 @@ internal sealed class CoordinatorGrain(
 
     public Task<SweepChange> Add(AddTrialsRequest request) =>
         Change(null, state => SweepExtension.AddTrials(state, request));
-
-    public Task<IReadOnlyList<WarmStartTrial>?> GetEarlierTrials(SweepSpec spec) =>
-        Task.FromResult(State.Spec is null ? null : WarmStartTrial.SelectFor(Id, State, spec));
 
     public async Task<SweepChange> Delete()
     {

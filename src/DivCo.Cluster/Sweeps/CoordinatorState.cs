@@ -89,10 +89,6 @@ public sealed record CoordinatorState
     [Id(243)]
     public TimeSpan Ran { get; init; }
 
-    /// <summary>Results of an earlier sweep that this sweep uses as a warm start.</summary>
-    [Id(244)]
-    public IReadOnlyList<WarmStartTrial> Earlier { get; init; } = [];
-
     /// <summary>
     /// Version of the decision rules: <see cref="SweepPlan.NewestRules"/>, or 0 for the rules of releases before
     /// 0.4. To keep the decisions repeatable, the version changes only when a user resumes or extends the sweep.

@@ -53,11 +53,6 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
     Task<SweepChange> Add(AddTrialsRequest request);
 
-    /// <summary>Returns the results of this sweep that a new sweep can use as a warm start. Null if this sweep doesn't exist.</summary>
-    /// <param name="spec">Complete spec of the new sweep.</param>
-    [AlwaysInterleave]
-    Task<IReadOnlyList<WarmStartTrial>?> GetEarlierTrials(SweepSpec spec);
-
     /// <summary>Returns the sweep's device time until now. Null if the sweep doesn't exist.</summary>
     [AlwaysInterleave]
     Task<DeviceUsage?> GetUsage();

@@ -56,9 +56,6 @@ internal sealed record SweepEvent
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
     public IReadOnlyList<RequestedTrial>? Wanted { get; init; }
 
-    /// <summary>Results of an earlier sweep that this sweep uses as a warm start.</summary>
-    public IReadOnlyList<WarmStartTrial>? Earlier { get; init; }
-
     /// <summary>Version of the decision rules from now on. Absent in sweeps of releases before 0.4.</summary>
     public int? Rules { get; init; }
 
@@ -137,7 +134,6 @@ internal sealed record SweepEvent
             Ran = IfChanged(before.Ran, after.Ran),
             StopReason = before.StopReason == after.StopReason ? null : after.StopReason ?? "",
             Wanted = before.Wanted.Count == after.Wanted.Count ? null : after.Wanted,
-            Earlier = before.Earlier.Count == after.Earlier.Count ? null : after.Earlier,
             Rules = IfChanged(before.Rules, after.Rules),
         };
         if (ofSweep != new SweepEvent { Kind = kind })
@@ -174,7 +170,6 @@ internal sealed record SweepEvent
                     : StopReason.Length > 0 ? StopReason
                     : null,
                 Wanted = Wanted ?? state.Wanted,
-                Earlier = Earlier ?? state.Earlier,
                 Rules = Rules ?? state.Rules,
             };
         }

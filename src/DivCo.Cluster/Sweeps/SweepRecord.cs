@@ -64,7 +64,6 @@ internal sealed class SweepRecord(
             {
                 Spec = change.Head.IsDeleted ? null : change.Head.Spec ?? state.Spec,
                 Pages = state.Pages,
-                Earlier = change.Head.Earlier.Count > 0 ? change.Head.Earlier : state.Earlier,
             };
             trials = state.IsDeleted ? [] : trials;
             foreach (var trial in change.Trials)
@@ -157,7 +156,6 @@ internal sealed class SweepRecord(
                 Trials = [],
                 Pages = [],
                 Spec = spec,
-                Earlier = ReferenceEquals(next.Earlier, State.Earlier) ? [] : next.Earlier,
             },
             [.. changed.Select(index => next.Trials[index])],
             events

@@ -106,11 +106,7 @@ internal static class TrialSearch
             return null;
         }
 
-        var trial = DrawEarlierSettings(state);
-        if (trial is null || tried?.Contains(trial.Parameters) == true)
-        {
-            trial = Propose(state, known);
-        }
+        var trial = Propose(state, known);
 
         if (tried?.Contains(trial.Parameters) != true)
         {
@@ -121,29 +117,6 @@ internal static class TrialSearch
         return tried.DrawUntried(draws) is { } other
             ? CreateTrial(index, other, "drawn at random from the untried combinations")
             : null;
-    }
-
-    /// <summary>
-    /// Creates a trial with settings that were among the best in an earlier sweep. Used if the values of that sweep can't
-    /// be compared with the values of this one. Returns null if all these settings were tried, or if there are none.
-    /// </summary>
-    private static TrialRecord? DrawEarlierSettings(CoordinatorState state)
-    {
-        var (settings, place) = (
-            state.Earlier.Where(earlier => earlier.Values.Count == 0).ToList(),
-            state.Trials.Count - CountOwn(state.Trials)
-        );
-        if (place >= settings.Count)
-        {
-            return null;
-        }
-
-        var rest = Propose(state, state.Trials.Count);
-        return rest with
-        {
-            Parameters = With(rest.Parameters, settings[place].Parameters),
-            Proposed = $"the settings of {settings[place].Name}, which has rank {place + 1} in its sweep",
-        };
     }
 
     private static Struct With(Struct parameters, Struct given)
@@ -199,11 +172,7 @@ internal static class TrialSearch
                 {
                     Population = place < spec.Limits.MaxConcurrent ? [] : GetPopulation(state, pointCache),
                 }
-            : method.Learns
-                ? CollectResults(state, pointCache, known, draws) with
-                {
-                    Index = place + state.Earlier.Count(trial => trial.Values.Count > 0),
-                }
+            : method.Learns ? CollectResults(state, pointCache, known, draws) with { Index = place }
             : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
         var proposal = method.Method.Next(pointCache.Space, results, draws);
         var drawn = new Struct();
@@ -268,25 +237,9 @@ internal static class TrialSearch
 
     private static SearchResults CollectResults(CoordinatorState state, PointCache pointCache, int known, Draws draws)
     {
-        // Results of an earlier sweep come first, as if this sweep had begun with them.
-        var earlier = state.Earlier.Where(trial => trial.Values.Count > 0).ToList();
-        var scores = TrialScores.Compute(
-            state with
-            {
-                Trials = [.. earlier.Select(trial => trial.ToRecord()), .. state.Trials.Take(known)],
-            },
-            draws
-        );
+        var scores = TrialScores.Compute(state with { Trials = [.. state.Trials.Take(known)] }, draws);
         List<Result> finished = [],
             running = [];
-        for (var i = 0; i < earlier.Count; i++)
-        {
-            if (pointCache.PointOf(earlier[i].Parameters) is { } there)
-            {
-                finished.Add(new Result(i, there, scores[i]) { Name = earlier[i].Name });
-            }
-        }
-
         foreach (var trial in state.Trials)
         {
             // Skip a trial that started from another trial's checkpoint: its result says little about its own settings.
@@ -301,16 +254,11 @@ internal static class TrialSearch
 
             if (trial.Index >= known || trial.Phase.IsLive())
             {
-                running.Add(new Result(earlier.Count + trial.Index, point, double.NaN));
+                running.Add(new Result(trial.Index, point, double.NaN));
             }
             else if (trial.Phase == TrialPhase.Failed || trial.Values.Count > 0 || trial.Checkpoints.Count > 0)
             {
-                finished.Add(
-                    new Result(earlier.Count + trial.Index, point, scores[earlier.Count + trial.Index])
-                    {
-                        Name = $"trial {trial.Index}",
-                    }
-                );
+                finished.Add(new Result(trial.Index, point, scores[trial.Index]));
             }
         }
 

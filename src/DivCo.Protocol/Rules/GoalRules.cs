@@ -31,8 +31,7 @@ internal static class GoalRules
             .Concat(CheckMetrics(spec))
             .Concat(CheckRungs(spec))
             .Concat(CheckRepeats(spec))
-            .Concat(CheckPopulation(spec))
-            .Concat(CheckWarmStart(spec));
+            .Concat(CheckPopulation(spec));
 
     /// <summary>
     /// Checks sweeps with method: pbt. A trial that continues from another trial's checkpoint must have the same networks and data.
@@ -93,17 +92,6 @@ internal static class GoalRules
 
         return violations;
     }
-
-    private static IEnumerable<Violation> CheckWarmStart(SweepSpec spec) =>
-        spec.WarmStart is null || !SearchMethods.All.Any(method => method.Name == spec.Method && !method.Learns)
-            ? []
-            :
-            [
-                new(
-                    "warm_start",
-                    $"isn't used with method: {spec.Method}, which doesn't learn from results; use one of {string.Join(", ", SearchMethods.All.Where(method => method.Learns).Select(method => method.Name))}"
-                ),
-            ];
 
     /// <summary>Returns the metrics that trials are compared by, each with the field that names it.</summary>
     public static IEnumerable<(string Field, string Name)> MetricsOf(SweepSpec spec) =>

@@ -226,14 +226,6 @@ public static class SweepFields
             Default = new("4 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 4 },
         },
         new(
-            "warm_start.sweep",
-            new FieldRule.Text("^[a-z0-9-]{1,63}$", $"the id of a sweep: {SweepId.Allowed}"),
-            "Id of an earlier sweep to learn from. If its results are comparable with those of this sweep, the search uses them. Otherwise, this sweep begins with the settings of the five best earlier trials."
-        )
-        {
-            Default = new("none: the search starts from scratch"),
-        },
-        new(
             "defaults",
             new FieldRule.Range(1, NewestDefaults),
             "Version of the defaults for missing fields: 3 as listed here, 2 as in release 0.3, or 1 as before."

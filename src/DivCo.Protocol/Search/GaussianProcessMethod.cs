@@ -169,7 +169,7 @@ internal sealed class GaussianProcessMethod : ISearchMethod
             scale.ToScore(mean),
             Math.Abs(scale.ToScore(mean + uncertainty) - scale.ToScore(mean))
         );
-        return $"gp: expected to reach {Show(expected * results.Sign)} ± {Show(around)}; best so far {Show(best.Score * results.Sign)} ({best.Name})";
+        return $"gp: expected to reach {Show(expected * results.Sign)} ± {Show(around)}; best so far {Show(best.Score * results.Sign)} (trial {best.Index})";
     }
 
     private static string Show(double number) => number.ToString("G3", CultureInfo.InvariantCulture);

@@ -34,11 +34,7 @@ public sealed record Member(Curve Curve, Point Point);
 
 /// <summary>The outcome of a trial.</summary>
 /// <param name="Score">Lower is better. NaN or infinite if the trial failed, collapsed or has no value yet.</param>
-public sealed record Result(int Index, Point Point, double Score)
-{
-    /// <summary>Name of the trial in messages. By default it's made from the index.</summary>
-    public string Name { get; init; } = $"trial {Index}";
-}
+public sealed record Result(int Index, Point Point, double Score);
 
 /// <summary>The next trial, with the reason for choosing it.</summary>
 /// <param name="Parameters">Drawn values, by their path below trial.</param>

@@ -9,16 +9,10 @@ internal static class PaperSweep
 {
     /// <summary>Runs a sweep to its end. In each turn, one live trial advances by 20 steps.</summary>
     /// <param name="value">Returns the metric of a trial at its checkpoints.</param>
-    /// <param name="earlier">Trials of earlier sweeps whose results this sweep knows from the start. Null for none.</param>
     /// <param name="seed">Determines the order in which live trials advance.</param>
-    public static CoordinatorState Run(
-        SweepSpec spec,
-        Func<TrialRecord, int, double> value,
-        int seed = 0,
-        IReadOnlyList<WarmStartTrial>? earlier = null
-    )
+    public static CoordinatorState Run(SweepSpec spec, Func<TrialRecord, int, double> value, int seed = 0)
     {
-        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch) with { Earlier = earlier ?? [] });
+        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
         for (var turn = 0; !state.Phase.HasEnded(); turn++)
         {
             Assert.InRange(turn, 0, 10_000);

@@ -166,12 +166,6 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "must be above 0")]
     [InlineData("""{"resources": {"priority": 5000}}""", "resources.priority", "at most 1000")]
-    [InlineData("""{"warm_start": {"sweep": "A b"}}""", "warm_start.sweep", "must be the id of a sweep")]
-    [InlineData(
-        """{"method": "random", "warm_start": {"sweep": "a"}}""",
-        "warm_start",
-        "which doesn't learn from results; use one of auto, gp, tpe"
-    )]
     [InlineData(
         """{"method": "pbt", "parameters": {"model.width": {"values": [8, 16]}}}""",
         "parameters.model.width",
