@@ -35,14 +35,14 @@ internal sealed record TrialCost(double StepSeconds, string Explanation)
             );
 
     /// <summary>
-    /// Returns the median step time of the trials that succeeded without a pause, a restart or reused steps. Null if the sweep has no such
+    /// Returns the median step time of the trials that succeeded without a pause or reused steps. Null if the sweep has no such
     /// trials.
     /// </summary>
     public static TrialCost? FromTrials(Sweep sweep, IEnumerable<Trial> trials)
     {
         var seconds = trials
             .Where(trial =>
-                trial is { State: State.Succeeded, Restarts: 0, StartedAt: not null, EndedAt: not null, Steps: > 0 }
+                trial is { State: State.Succeeded, StartedAt: not null, EndedAt: not null, Steps: > 0 }
                 && trial is { Reused: null, Runs: <= 1 }
             )
             .Select(trial =>

@@ -55,7 +55,6 @@ internal static class SweepJson
             ["weights_sha256"] = NullIfEmpty(trial.Checkpoint?.WeightsSha256),
             ["state_sha256"] = NullIfEmpty(trial.Checkpoint?.StateSha256),
             ["sample"] = NullIfEmpty(trial.Sample),
-            ["restarts"] = trial.Restarts,
             ["time_spent"] = Message(trial.TimeSpent),
             ["collapse"] = trial.Collapse is null
                 ? null

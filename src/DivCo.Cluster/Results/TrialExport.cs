@@ -20,7 +20,6 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     private EventFile? _scalars;
     private EventFile? _pictures;
     private int _pictured;
-    private int _restarts;
     private ulong? _seen;
     private ulong? _sent;
     private string? _run;
@@ -34,12 +33,6 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
         if (_seen == trial.Revision)
         {
             return;
-        }
-
-        if (_restarts != trial.Restarts)
-        {
-            Reset();
-            _restarts = trial.Restarts;
         }
 
         await WriteParameters(trial);
@@ -75,15 +68,6 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
         }
 
         _sent = trial.Revision;
-    }
-
-    /// <summary>Discards everything exported so far, because the trial was restarted with a different seed.</summary>
-    private void Reset()
-    {
-        _reader.Reset();
-        _values.Clear();
-        _unsent.Reset();
-        (_scalars, _pictures, _pictured) = (null, null, 0);
     }
 
     /// <summary>

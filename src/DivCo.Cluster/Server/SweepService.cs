@@ -131,17 +131,11 @@ internal sealed class SweepService(
     )
     {
         var id = Parse(request.TrialId);
-        var (metrics, restarts) = (new MetricsReader(options.GetTrialFolders(id).Metrics, request.AfterStep), 0);
+        var metrics = new MetricsReader(options.GetTrialFolders(id).Metrics, request.AfterStep);
         return Follow(context, async () =>
         {
             // Read the state before the file: once a trial has ended, all its reports are in the file.
             var trial = await FindTrial(id);
-            if (trial.Restarts != restarts)
-            {
-                metrics.Reset();
-                restarts = trial.Restarts;
-            }
-
             await foreach (var line in metrics.Read(context.CancellationToken))
             {
                 await responseStream.WriteAsync(

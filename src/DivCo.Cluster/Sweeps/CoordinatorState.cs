@@ -179,14 +179,6 @@ public sealed record TrialRecord
     [Id(11)]
     public CollapseWatch Collapse { get; init; } = new();
 
-    /// <summary>Number of restarts after a collapse, each with a new seed.</summary>
-    [Id(12)]
-    public int Restarts { get; init; }
-
-    /// <summary>True if the trial is stopping because it collapsed and will be restarted.</summary>
-    [Id(13)]
-    public bool Restarting { get; init; }
-
     /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
     [Id(14)]
     public DateTimeOffset? StartedAt { get; init; }

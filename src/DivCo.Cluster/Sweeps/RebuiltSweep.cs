@@ -47,7 +47,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
                             Resolved = resolved,
                             Times = FindTimes(trial, last?.TimeSpent, last?.EndedAt, decided.DecidedAt),
                         },
-                        last?.Restarts == trial.Restarts ? last : null,
+                        last,
                         results(trial.Index, resolved)
                     );
                 }),
@@ -65,9 +65,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
     }
 
     /// <summary>Adds to the trial what decisions.jsonl doesn't contain: metrics, checkpoints, and details that sweep.json shows.</summary>
-    /// <param name="shown">
-    /// The trial as shown in sweep.json. Null if the file doesn't list the trial, or if the trial was restarted after the file was written.
-    /// </param>
+    /// <param name="shown">The trial as shown in sweep.json. Null if the file doesn't list the trial.</param>
     private static TrialRecord Complete(SweepSpec spec, TrialRecord trial, Trial? shown, TrialResults results)
     {
         var (latest, evaluated) = (new LatestMetrics(), new List<CheckpointEntry>());
@@ -131,7 +129,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         var finding = shown is null
             ? watch.Found ?? decided.Found
             : new CollapseFinding(shown.Step, shown.Reason, shown.Evidence.ToDictionary());
-        return watch with { Found = finding, IsAnswered = true };
+        return watch with { Found = finding };
     }
 
     /// <summary>

@@ -87,9 +87,6 @@ internal sealed record SweepEvent
 
     public bool? Collapsed { get; init; }
 
-    /// <summary>Number of restarts after a collapse. If this is set, the trial was restarted, and its earlier values no longer count.</summary>
-    public int? Restarts { get; init; }
-
     /// <summary>When the trial first trained.</summary>
     public DateTimeOffset? StartedAt { get; init; }
 
@@ -178,7 +175,6 @@ internal sealed record SweepEvent
             index < state.Trials.Count
                 ? state.Trials[index]
                 : new TrialRecord { Index = index, Parameters = new Struct() };
-        IReadOnlyList<StepValues> known = Restarts is null ? old.Values : [];
         var trial = old with
         {
             Parameters = Parameters ?? old.Parameters,
@@ -194,14 +190,13 @@ internal sealed record SweepEvent
                 : Checkpoint.Length == 0 ? []
                 : [Entry(Checkpoint)],
             Values =
-                Values is null ? known
+                Values is null ? old.Values
                 : state.Spec!.EarlyTerminate is null ? [Values[^1]]
-                : [.. known, .. Values],
+                : [.. old.Values, .. Values],
             Step = Values?[^1].Step ?? old.Step,
             Collapse = Collapsed is { } collapsed
-                ? new CollapseWatch { Found = collapsed ? new CollapseFinding(0, "", []) : null, IsAnswered = true }
+                ? new CollapseWatch { Found = collapsed ? new CollapseFinding(0, "", []) : null }
                 : old.Collapse,
-            Restarts = Restarts ?? old.Restarts,
             StartedAt = StartedAt ?? old.StartedAt,
             EndedAt = EndedAt ?? old.EndedAt,
             TrainsSince = TrainsSince ?? (Phase is null ? old.TrainsSince : null),
@@ -212,7 +207,6 @@ internal sealed record SweepEvent
             JudgedAt = JudgedAt ?? old.JudgedAt,
             Rung = Rung ?? old.Rung,
             Retries = Retries ?? old.Retries,
-            Resolved = Restarts is null ? old.Resolved : null,
         };
         return state with { Trials = TrialList.From(state.Trials).With([trial]) };
     }
@@ -226,7 +220,7 @@ internal sealed record SweepEvent
     private static SweepEvent? Diff(TrialRecord? before, TrialRecord after, SweepEventKind kind)
     {
         var old = before ?? new TrialRecord { Index = after.Index, Parameters = after.Parameters };
-        var last = old.Restarts == after.Restarts && old.Values.Count > 0 ? old.Values[^1].Step : -1;
+        var last = old.Values.Count > 0 ? old.Values[^1].Step : -1;
         var (newest, isNewer) = (
             after.Checkpoints.LastOrDefault(),
             old.Checkpoints.LastOrDefault()?.Name != after.Checkpoints.LastOrDefault()?.Name
@@ -250,7 +244,6 @@ internal sealed record SweepEvent
                     ? [.. after.Values.Where(value => value.Step > last)]
                     : null,
             Collapsed = IfChanged(old.Collapse.Found is not null, after.Collapse.Found is not null),
-            Restarts = IfChanged(old.Restarts, after.Restarts),
             StartedAt = old.StartedAt == after.StartedAt ? null : after.StartedAt,
             EndedAt = old.EndedAt == after.EndedAt ? null : after.EndedAt,
             TrainsSince = old.TrainsSince == after.TrainsSince ? null : after.TrainsSince,

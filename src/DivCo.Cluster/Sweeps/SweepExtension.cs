@@ -1,3 +1,6 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.Rules;
@@ -232,10 +235,7 @@ internal static class SweepExtension
                 if (number > 0)
                 {
                     one.Fields["seed"] = Value.ForNumber(
-                        CollapsePolicy.DeriveSeed(
-                            state.Spec!.Seed + (ulong)(state.Trials.Count + state.Wanted.Count),
-                            number
-                        ) >> 11
+                        DeriveSeed(state.Spec!.Seed + (ulong)(state.Trials.Count + state.Wanted.Count), number)
                     );
                 }
 
@@ -278,4 +278,10 @@ internal static class SweepExtension
             path,
             $"affects the shape of the networks or the data, so a trial that starts from a checkpoint can't change it; such a trial can change {string.Join(", ", TrialFields.All.Where(field => field.MayChange).Select(field => field.Path))}"
         );
+
+    /// <summary>Returns another seed for an added trial. It has only 53 bits, because parameter values are stored as doubles.</summary>
+    private static ulong DeriveSeed(ulong seed, int number) =>
+        BinaryPrimitives.ReadUInt64LittleEndian(
+            SHA256.HashData(Encoding.ASCII.GetBytes($"seed={seed}\nrestart={number}\n"))
+        ) >> 11;
 }

@@ -64,8 +64,13 @@ internal static class SweepPlan
                     resolved.Checkpoint
                 );
                 toDelete.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
+
+                // Stop a trial only when its collapse is found. If a user resumes it, it continues.
+                var collapse = trial.Collapse.Add(report.Proposals, resolved).AddEnd(report);
+                var hasJustCollapsed = trial.Collapse.Found is null && collapse.Found is not null;
                 return TimeLimits.CountTrainingTime(trial, report.Phase, state.DecidedAt) with
                 {
+                    Stop = trial.Stop || (hasJustCollapsed && state.Spec!.OnCollapse == SweepSpecRules.StopOnCollapse),
                     Phase =
                         report.Phase == TrialPhase.Stopped && trial.Halt == TrialHalt.Pause
                             ? TrialPhase.Paused
@@ -84,7 +89,7 @@ internal static class SweepPlan
                     HasProblem = report.HasProblem,
                     FirstEpoch = report.FirstEpoch,
                     Checkpoints = ledger,
-                    Collapse = trial.Collapse.Add(report.Proposals, resolved).AddEnd(report),
+                    Collapse = collapse,
                     StartedAt = report.StartedAt,
                     EndedAt = report.EndedAt,
                     Reused = report.Reused ?? trial.Reused,
@@ -92,7 +97,7 @@ internal static class SweepPlan
                 };
             })
             .ToList();
-        return CollapsePolicy.Apply(state with { Trials = known.With(trials), Doomed = toDelete }, reports.Keys);
+        return state with { Trials = known.With(trials), Doomed = [.. toDelete.Distinct()] };
     }
 
     /// <summary>Marks checkpoint folders for deletion if the sweep's record doesn't list them.</summary>
@@ -287,7 +292,7 @@ internal static class SweepPlan
                             Reason = "stopped on request while it was paused",
                             Halt = TrialHalt.None,
                         }
-                    : trial.Phase.IsLive() ? trial with { Stop = true, Halt = TrialHalt.None, Restarting = false }
+                    : trial.Phase.IsLive() ? trial with { Stop = true, Halt = TrialHalt.None }
                     : trial
                 ),
             ],
@@ -396,7 +401,7 @@ internal static class SweepPlan
 
     /// <summary>
     /// Returns the trial's complete spec. It combines the settings that all trials share with the
-    /// parameters that the search chose. A trial that was restarted after a collapse also gets a new seed.
+    /// parameters that the search chose.
     /// </summary>
     public static TrialSpec Resolve(SweepSpec spec, TrialRecord trial)
     {
@@ -409,11 +414,6 @@ internal static class SweepPlan
         if (trial.Origin is { } origin)
         {
             resolved.Origin = origin.StateSha256;
-        }
-
-        if (trial.Restarts > 0)
-        {
-            resolved.Seed = CollapsePolicy.DeriveSeed(resolved.Seed, trial.Restarts);
         }
 
         return resolved;
@@ -431,7 +431,6 @@ internal static class SweepPlan
         || before.Epoch != after.Epoch
         || before.JudgedAt != after.JudgedAt
         || before.Halt != after.Halt
-        || before.Restarting != after.Restarting
         || before.Collapse != after.Collapse
         || before.Checkpoints.Count != after.Checkpoints.Count
         || before.Checkpoints.LastOrDefault()?.Name != after.Checkpoints.LastOrDefault()?.Name

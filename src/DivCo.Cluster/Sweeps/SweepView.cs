@@ -182,7 +182,6 @@ internal static class SweepView
                     Evidence = { found.Evidence },
                 }
                 : null,
-            Restarts = trial.Restarts,
             Runs = trial.Run,
             StartedAt = trial.StartedAt?.ToTimestamp(),
             EndedAt = trial.EndedAt?.ToTimestamp(),

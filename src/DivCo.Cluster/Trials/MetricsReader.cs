@@ -31,15 +31,6 @@ internal sealed class MetricsReader(string path, int afterStep)
             _last = _last,
         };
 
-    /// <summary>
-    /// Starts again from the first line. Needed after the trial was restarted with a different seed, because all its metrics have changed.
-    /// </summary>
-    public void Reset()
-    {
-        _read.Clear();
-        (_end, _last) = (0, []);
-    }
-
     /// <summary>Returns the complete lines that were written since the last call.</summary>
     public async IAsyncEnumerable<MetricsLine> Read([EnumeratorCancellation] CancellationToken cancellation)
     {

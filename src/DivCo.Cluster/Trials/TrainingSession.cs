@@ -162,8 +162,7 @@ internal sealed class TrainingSession : IDisposable
                 return !_isBeingFreed;
             }
 
-            // The device still has another trial, or the same one from before a restart
-            // with a different seed. The new trial can't use the old one's state.
+            // The device still has another trial. The new trial can't use the old one's state.
             if (present.Ticket.LeaseToken >= ticket.LeaseToken)
             {
                 return false;

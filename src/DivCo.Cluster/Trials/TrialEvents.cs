@@ -9,8 +9,7 @@ internal static class TrialEvents
     /// <summary>Number of events that a trial keeps. Older ones are dropped.</summary>
     public const int Kept = 100;
 
-    private const string Restarted = "restarted",
-        Stopped = "stopped",
+    private const string Stopped = "stopped",
         Ended = "ended";
 
     /// <summary>Adds the events of this change to the trial's new record, and the times at which the trial started and ended.</summary>
@@ -18,11 +17,6 @@ internal static class TrialEvents
     public static TrialState AddEvents(TrialState before, TrialState after, int step, DateTimeOffset now)
     {
         List<TrialEvent> events = [];
-        if (before.Order is { } old && after.Order!.TrialHash != old.TrialHash)
-        {
-            Add(Restarted, 0, "restarted with a new seed");
-        }
-
         if (after.Reused is not null && before.Reused is null)
         {
             // If the trial reused all results, it has already ended. Its last event says the same, so don't add this one.
@@ -48,7 +42,7 @@ internal static class TrialEvents
         {
             var last = before
                 .Events.Reverse()
-                .TakeWhile(one => one.Kind is not (Stopped or Ended or Restarted))
+                .TakeWhile(one => one.Kind is not (Stopped or Ended))
                 .FirstOrDefault(one => one.Workers > 0)
                 ?.Workers
                 ?? 0;

@@ -263,11 +263,6 @@ internal sealed class TrialGrain(
         }
 
         CountTime();
-        if (next.Order?.TrialHash != before.Order?.TrialHash)
-        {
-            _times = _times with { Furthest = 0 }; // a restart with a different seed doesn't count as repeating steps
-        }
-
         if (before.Order is null && next.Order is { } first)
         {
             // If the trial's record was lost, its sweep may still know the times.

@@ -54,7 +54,7 @@ internal static class TrialLifecycle
             state.Quorum.Epoch,
             order.Checkpoints.Select(checkpoint => checkpoint.Epoch).DefaultIfEmpty(0u).Max()
         );
-        var ofThisTrial = state.Order is null || state.Order.TrialHash == order.TrialHash; // the hash differs after a restart with a different seed
+        var ofThisTrial = state.Order is null || state.Order.TrialHash == order.TrialHash;
         List<CheckpointEntry> proposals = ofThisTrial
             ? [.. state.Proposals.Where(proposal => !proposal.IsStale(order.Checkpoints))]
             : [];

@@ -175,12 +175,8 @@ public static class SweepFields
         },
         new(
             "on_collapse",
-            new FieldRule.Names(
-                SweepSpecRules.ReportCollapse,
-                SweepSpecRules.StopOnCollapse,
-                SweepSpecRules.RestartOnCollapse
-            ),
-            "Response to a trial whose images have become nearly identical: report it, stop the trial, or restart it with another seed."
+            new FieldRule.Names(SweepSpecRules.ReportCollapse, SweepSpecRules.StopOnCollapse),
+            "Response to a trial whose images have become nearly identical: report it, or stop the trial."
         )
         {
             Default = SweepSpecRules.ReportCollapse,

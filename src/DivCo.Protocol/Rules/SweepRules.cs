@@ -93,9 +93,6 @@ public static class SweepSpecRules
     /// <summary>Stop a collapsed trial.</summary>
     public const string StopOnCollapse = "stop";
 
-    /// <summary>Restart a collapsed trial with a different seed, a few times at most.</summary>
-    public const string RestartOnCollapse = "restart";
-
     /// <summary>A worker keeps the autograd graphs of all its shards between forward and backward pass.</summary>
     public const string AllShards = "all_shards";
 

@@ -1,6 +1,5 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 
@@ -139,13 +138,12 @@ public sealed class CollapseTests
     }
 
     [Theory]
-    [InlineData(SweepSpecRules.ReportCollapse, false, false)]
-    [InlineData(SweepSpecRules.StopOnCollapse, true, false)]
-    [InlineData(SweepSpecRules.RestartOnCollapse, true, true)]
-    public void The_policy_decides_what_is_done_once(string policy, bool stops, bool restarts)
+    [InlineData(SweepSpecRules.ReportCollapse, false)]
+    [InlineData(SweepSpecRules.StopOnCollapse, true)]
+    public void The_policy_decides_what_is_done_once(string policy, bool stops)
     {
         var state = Collapsed(policy);
-        Assert.Equal((stops, restarts), (state.Trials[0].Stop, state.Trials[0].Restarting));
+        Assert.Equal(stops, state.Trials[0].Stop);
         Assert.NotNull(state.Trials[0].Collapse.Found);
 
         // A trial that a user resumes isn't stopped again for the same collapse.
@@ -153,63 +151,12 @@ public sealed class CollapseTests
             state,
             new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped) }
         );
-        Assert.Equal(restarts ? TrialPhase.Queued : TrialPhase.Stopped, ended.Trials[0].Phase);
-        if (!restarts)
-        {
-            var resumed = SweepPlan.ApplyReports(
-                SweepPlan.Resume(ended, 0),
-                new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Running, run: 2) }
-            );
-            Assert.False(resumed.Trials[0].Stop);
-        }
-    }
-
-    [Fact]
-    public void A_collapsed_trial_restarts_with_another_seed_and_without_its_checkpoints_at_most_three_times()
-    {
-        var state = Collapsed(SweepSpecRules.RestartOnCollapse);
-        var (before, hashes) = (
-            state.Trials[0],
-            new HashSet<string> { TrialHash.Of(SweepPlan.Resolve(state.Spec!, state.Trials[0])) }
+        Assert.Equal(TrialPhase.Stopped, ended.Trials[0].Phase);
+        var resumed = SweepPlan.ApplyReports(
+            SweepPlan.Resume(ended, 0),
+            new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Running, run: 2) }
         );
-        for (var restart = 1; restart <= CollapsePolicy.MaxRestarts; restart++)
-        {
-            state = SweepPlan.ApplyReports(
-                state,
-                new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped, run: restart) }
-            );
-            var trial = state.Trials[0];
-            Assert.Equal(
-                (restart, restart + 1, false, 0),
-                (trial.Restarts, trial.Run, trial.Stop, trial.Checkpoints.Count)
-            );
-            Assert.Null(trial.Collapse.Found);
-            Assert.True(hashes.Add(TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial))));
-            Assert.All(before.Checkpoints, entry =>
-                Assert.Contains(new DroppedCheckpoint(0, entry.Name), state.Doomed)
-            );
-            state = Collapse(state, run: restart + 1);
-        }
-
-        Assert.Equal((true, false), (state.Trials[0].Stop, state.Trials[0].Restarting));
-        state = SweepPlan.ApplyReports(
-            state,
-            new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped, run: 4) }
-        );
-        Assert.Equal(TrialPhase.Stopped, state.Trials[0].Phase);
-    }
-
-    [Fact]
-    public void A_sweep_that_is_stopped_begins_nothing_anew()
-    {
-        var state = SweepPlan.ApplyReports(
-            SweepPlan.Stop(Collapsed(SweepSpecRules.RestartOnCollapse), "stopped, as asked"),
-            new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped) }
-        );
-        Assert.Equal(
-            (TrialPhase.Stopped, 0, false),
-            (state.Trials[0].Phase, state.Trials[0].Restarts, state.Trials[0].Restarting)
-        );
+        Assert.False(resumed.Trials[0].Stop);
     }
 
     /// <summary>
@@ -235,16 +182,6 @@ public sealed class CollapseTests
         var resumed = SweepPlan.Resume(state, index: null);
         Assert.All(resumed.Trials.Take(7), trial => Assert.Equal(TrialPhase.Failed, trial.Phase));
         Assert.Equal(TrialPhase.Queued, SweepPlan.Resume(state, index: 2).Trials[2].Phase); // a user may still resume a single trial
-    }
-
-    [Fact]
-    public void A_trial_that_diverged_begins_anew_where_the_sweep_wants_that()
-    {
-        var spec = Specs.Random();
-        spec.OnCollapse = SweepSpecRules.RestartOnCollapse;
-        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
-        state = SweepPlan.ApplyReports(state, new Dictionary<int, TrialReport> { [0] = Diverged() });
-        Assert.Equal((TrialPhase.Queued, 1), (state.Trials[0].Phase, state.Trials[0].Restarts));
     }
 
     private static TrialReport Diverged() =>

@@ -10,7 +10,6 @@ public sealed class ConfirmationTests
     private static readonly CollapseWatch _collapsed = new()
     {
         Found = new CollapseFinding(20, "the images of a condition are one image", []),
-        IsAnswered = true,
     };
 
     [Fact]

@@ -2,7 +2,6 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Rules;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 
@@ -111,30 +110,6 @@ public sealed class LiveTrialsTests : IDisposable
         var training = Specs.Report(TrialPhase.Running, run: 1, Specs.Checkpoint(10, 1));
         await live.Refresh([.. record.State.Live()], _ => Task.FromResult(training));
         Assert.Equal(10, Assert.Single(reader.GetCheckpoints(0)!).Step);
-    }
-
-    [Fact]
-    public async Task A_trial_has_no_checkpoints_as_soon_as_its_restart_is_visible()
-    {
-        var (record, live) = await Open(_now);
-        var spec = Specs.Random();
-        spec.OnCollapse = SweepSpecRules.RestartOnCollapse;
-        var state = SweepPlan.Next(SweepPlan.Create(spec, _now));
-        var training = Specs.Report(TrialPhase.Running, run: 1, Specs.Checkpoint(10, 1));
-        await record.Write(SweepPlan.ApplyReports(state, new Dictionary<int, TrialReport> { [0] = training }));
-        var reader = new SweepReader("s", record, live, options: null!, grains: null!);
-        Assert.Single(reader.GetCheckpoints(0)!);
-
-        // The trial diverges, so it will restart, and its checkpoints no longer count. The coordinator hasn't written the divergence to its record
-        // yet.
-        var diverged = training with
-        {
-            Phase = TrialPhase.Failed,
-            Step = 20,
-            Metrics = new Dictionary<string, double> { ["loss_d"] = double.NaN },
-        };
-        await live.Refresh([.. record.State.Live()], _ => Task.FromResult(diverged));
-        Assert.Empty(reader.GetCheckpoints(0)!);
     }
 
     public void Dispose() => _folder.Dispose();

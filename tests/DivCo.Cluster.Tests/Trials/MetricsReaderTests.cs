@@ -46,18 +46,6 @@ public sealed class MetricsReaderTests : IDisposable
     }
 
     [Fact]
-    public async Task A_trial_with_another_seed_is_read_from_its_beginning()
-    {
-        var (file, reader) = (new MetricsFile(Path), new MetricsReader(Path, afterStep: 10));
-        await Append(file, 10, 20, 30);
-        Assert.Equal("20 30", await Read(reader));
-        await file.TruncateAfter(0);
-        reader.Reset();
-        await Append(file, 10, 20);
-        Assert.Equal("20", await Read(reader));
-    }
-
-    [Fact]
     public async Task Lines_that_are_longer_than_a_buffer_and_half_written_ones_are_read_when_they_are_whole()
     {
         var reader = new MetricsReader(Path, afterStep: 0);

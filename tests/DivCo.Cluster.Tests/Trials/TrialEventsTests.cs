@@ -25,17 +25,16 @@ public sealed class TrialEventsTests
         state = Follow(state, state with { Phase = TrialPhase.Stopped, Reason = "stopped, as asked" }, 5);
         Assert.Equal((_begin.AddSeconds(1), _begin.AddSeconds(5)), (state.StartedAt, state.EndedAt));
 
-        // The trial is resumed, and then restarted with a different seed.
+        // The trial is resumed.
         state = Follow(state, new TrialState { Order = Order(run: 2, "a") }, 6);
         Assert.Equal((_begin.AddSeconds(1), null), (state.StartedAt, state.EndedAt));
         state = Follow(state, Runs(state, epoch: 4, workers: 2), 7);
-        state = Follow(state, new TrialState { Order = Order(run: 3, "b") }, 8);
         Assert.Equal(
-            "started checkpoint worker_lost worker_joined stopped started restarted",
+            "started checkpoint worker_lost worker_joined stopped started",
             string.Join(' ', state.Events.Select(one => one.Kind))
         );
-        Assert.Equal([2, 0, 1, 2, 0, 2, 0], state.Events.Select(one => one.Workers));
-        Assert.Equal([1, 2, 3, 4, 5, 7, 8], state.Events.Select(one => one.At.Seconds));
+        Assert.Equal([2, 0, 1, 2, 0, 2], state.Events.Select(one => one.Workers));
+        Assert.Equal([1, 2, 3, 4, 5, 7], state.Events.Select(one => one.At.Seconds));
     }
 
     [Fact]

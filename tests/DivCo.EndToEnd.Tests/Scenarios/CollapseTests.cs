@@ -1,4 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -8,13 +7,12 @@ public sealed class CollapseTests
 {
     [Fact]
     [Trait("speed", "long")]
-    public async Task A_collapsed_trial_stops_or_restarts_with_another_seed_and_a_healthy_one_continues()
+    public async Task A_collapsed_trial_stops_and_a_healthy_one_continues()
     {
         await using var scenario = new Scenario();
         await scenario.Server("north", devices: 2);
-        var well = await scenario.Submit(Spec("stop", rate: 0.002, steps: 250));
-        var sweep = await scenario.Submit(Spec("stop", rate: 0.5));
-        var restarting = await scenario.Submit(Spec("restart", rate: 0.5));
+        var well = await scenario.Submit(Spec(rate: 0.002, steps: 250));
+        var sweep = await scenario.Submit(Spec(rate: 0.5));
         var collapsed = (await sweep.WaitForEnd(State.Stopped)).Status.Trials[0];
         var healthy = (await well.WaitForSuccess()).Status.Trials[0];
         Assert.Equal((250, null), (healthy.Step, healthy.Collapse));
@@ -28,31 +26,16 @@ public sealed class CollapseTests
 
         var shown = await scenario.Run("get", $"{sweep.Id}/0", "--output", "json");
         Assert.Contains("the discriminator has won", shown.Output, StringComparison.Ordinal);
-
-        // Up to the collapse, both trials had the same seed and the same weights. After its restart,
-        // the second trial has a new seed, so it must have different weights at the same step.
-        var anew = await Deadline.Until(
-            "the collapsed trial to reach its first checkpoint again",
-            async () =>
-                (await restarting.TryGet())?.Status.Trials is [{ Restarts: > 0 }]
-                    ? (await restarting.ListCheckpoints()).FirstOrDefault(IsFirst)
-                    : null,
-            Deadline.Training
-        );
-        Assert.NotEqual((await sweep.ListCheckpoints()).Single(IsFirst).WeightsSha256, anew.WeightsSha256);
-        await restarting.Stop();
-
-        static bool IsFirst(Checkpoint checkpoint) => checkpoint.Step == 25;
     }
 
-    private static string Spec(string policy, double rate, int steps = 5000) =>
+    private static string Spec(double rate, int steps = 5000) =>
         $$"""
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: collapse}
             spec:
               seed: 1
-              on_collapse: {{policy}}
+              on_collapse: stop
               resources: {workers: 1}
               trial:
                 task: class_conditional

@@ -1,0 +1,107 @@
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>
+/// The data by which the collapse of a trial is detected: metrics of its latest checkpoints, and the best values
+/// so far. These metrics don't depend on the number of workers, so a trial that is run again gets the same
+/// result. Three checkpoints in a row must show a collapse, because the losses of a single step are too noisy.
+/// </summary>
+[GenerateSerializer, Immutable]
+public sealed record CollapseWatch
+{
+    /// <summary>Metrics of the latest checkpoints, oldest first.</summary>
+    [Id(0)]
+    public IReadOnlyList<CollapseMetrics> Window { get; init; } = [];
+
+    /// <summary>Largest sample variance so far.</summary>
+    [Id(1)]
+    public double BestVariance { get; init; }
+
+    /// <summary>Largest contrastive margin so far. At most 1.</summary>
+    [Id(2)]
+    public double BestMargin { get; init; }
+
+    /// <summary>The first collapse that was found. Null if there is none so far.</summary>
+    [Id(3)]
+    public CollapseFinding? Found { get; init; }
+
+    /// <summary>Adds new checkpoints, and skips those that were added before. After the first collapse, nothing is added any more.</summary>
+    internal CollapseWatch Add(IReadOnlyList<CheckpointEntry> proposals, TrialSpec trial)
+    {
+        var watch = this;
+        foreach (var proposal in proposals.OrderBy(proposal => proposal.Step))
+        {
+            if (watch.Found is null && (watch.Window.Count == 0 || proposal.Step > watch.Window[^1].Step))
+            {
+                watch = watch.Add(CollapseMetrics.FromCheckpoint(proposal, trial), trial.Task);
+            }
+        }
+
+        return watch;
+    }
+
+    /// <summary>Adds a report of the trial. If the trial failed because a loss became NaN or infinite, this counts as a collapse.</summary>
+    internal CollapseWatch AddEnd(TrialReport report)
+    {
+        var broken = CollapseMetrics.FindNotFinite(report.Metrics);
+        return Found is not null || report.Phase != TrialPhase.Failed || broken is null
+            ? this
+            : this with
+            {
+                Found = new CollapseFinding(report.Step, CollapseRule.DescribeNotFinite(broken), Evidence()),
+            };
+    }
+
+    private CollapseWatch Add(CollapseMetrics metricValues, string task)
+    {
+        var watch = this with
+        {
+            Window = [.. Window.TakeLast(CollapseRule.Checkpoints - 1), metricValues],
+            BestVariance = Math.Max(BestVariance, metricValues.Variance ?? 0),
+            BestMargin = Math.Max(BestMargin, metricValues.Margin ?? 0),
+        };
+        return CollapseRule.FindCollapse(watch, task) is { } reason
+            ? watch with
+            {
+                Found = new CollapseFinding(metricValues.Step, reason, watch.Evidence()),
+            }
+            : watch;
+    }
+
+    private Dictionary<string, double> Evidence()
+    {
+        var last = Window.Count > 0 ? Window[^1] : new CollapseMetrics(0, null, null, null, null);
+        var evidence = new Dictionary<string, double>
+        {
+            ["best_sample_variance"] = BestVariance,
+            ["best_contrastive_margin"] = BestMargin,
+        };
+        foreach (
+            var (name, value) in ((string, double?)[])
+                [
+                    (MetricNames.SampleVariance, last.Variance),
+                    (MetricNames.LossD, last.LossD),
+                    ("contrastive_margin", last.Margin),
+                ]
+        )
+        {
+            if (value is { } known)
+            {
+                evidence[name] = known;
+            }
+        }
+
+        return evidence;
+    }
+}
+
+/// <summary>A collapse and the metrics that show it.</summary>
+[GenerateSerializer, Immutable]
+public sealed record CollapseFinding(
+    [property: Id(0)] int Step,
+    [property: Id(1)] string Reason,
+    [property: Id(2)] Dictionary<string, double> Evidence
+);
