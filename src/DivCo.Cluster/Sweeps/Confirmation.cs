@@ -18,7 +18,7 @@ internal static class Confirmation
 
     /// <summary>Retries failed repeats. Without this, settings could win only because their worst repeat failed and isn't counted.</summary>
     public static CoordinatorState RetryFailed(CoordinatorState state) =>
-        state.Rules == 0 || state.Spec!.Confirm is null || state.StopReason is not null || !state.Trials.Any(IsRunAgain)
+        state.Spec!.Confirm is null || state.StopReason is not null || !state.Trials.Any(IsRunAgain)
             ? state
             : state with
             {
@@ -75,8 +75,7 @@ internal static class Confirmation
             return null;
         }
 
-        var (origin, place) =
-            state.Rules == 0 ? FindTrialToRepeatLegacy(state, confirm) : FindTrialToRepeat(state, confirm);
+        var (origin, place) = FindTrialToRepeat(state, confirm);
         var (index, drawn) = (state.Trials.Count, origin.Parameters.Clone());
 
         // Use only 53 bits of the hash, because parameter values are stored as doubles.
@@ -109,33 +108,6 @@ internal static class Confirmation
                 : best.FirstOrDefault(trial => repeats.All(repeat => repeat.Repeats != trial.Index));
         chosen ??= best.Count > 0 ? best[repeats.Count / confirm.Seeds % best.Count] : state.Trials[0];
         return (chosen, Math.Max(0, best.ToList().IndexOf(chosen)));
-    }
-
-    /// <summary>
-    /// Chooses the trial to repeat as releases before 0.4 did, so that their sweeps can
-    /// be replayed. Those releases ranked a halted trial by its expected final value.
-    /// </summary>
-    private static (TrialRecord Trial, int Place) FindTrialToRepeatLegacy(CoordinatorState state, Confirm confirm)
-    {
-        var first = TrialSearch.MaxTrials(state) - (confirm.Top * confirm.Seeds);
-        var place = (state.Trials.Count - TrialList.From(state.Trials).OwnCount - first) / confirm.Seeds;
-        var scores = TrialScores.Compute(
-            state with
-            {
-                Trials =
-                [
-                    .. state.Trials.Select(trial =>
-                        trial.Repeats is null ? trial : trial with { Values = [], Checkpoints = [] }
-                    ),
-                ],
-            }
-        );
-        var best = state
-            .Trials.Where(trial => trial.Repeats is null && double.IsFinite(scores[trial.Index]))
-            .OrderBy(trial => scores[trial.Index])
-            .ThenBy(trial => trial.Index)
-            .ToList();
-        return (best.Count > 0 ? best[place % best.Count] : state.Trials[0], place);
     }
 
     private static bool IsRunAgain(TrialRecord trial) =>

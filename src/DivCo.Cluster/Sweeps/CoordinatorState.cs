@@ -89,13 +89,6 @@ public sealed record CoordinatorState
     [Id(243)]
     public TimeSpan Ran { get; init; }
 
-    /// <summary>
-    /// Version of the decision rules: <see cref="SweepPlan.NewestRules"/>, or 0 for the rules of releases before
-    /// 0.4. To keep the decisions repeatable, the version changes only when a user resumes or extends the sweep.
-    /// </summary>
-    [Id(300)]
-    public int Rules { get; init; }
-
     /// <summary>True to train every trial, even if it could reuse the results of an earlier one.</summary>
     [Id(320)]
     public bool Fresh { get; init; }

@@ -13,7 +13,7 @@ internal static class EarlyStopping
     /// </summary>
     public static CoordinatorState ApplyRule(CoordinatorState state)
     {
-        var waits = state.Rules > 0 && SearchMethods.Get(state.Spec!.Method).Replaces;
+        var waits = SearchMethods.Get(state.Spec!.Method).Replaces;
         if (state.Spec!.EarlyTerminate is not { } settings || !state.Trials.Any(NeedsDecision))
         {
             return state;
@@ -25,12 +25,12 @@ internal static class EarlyStopping
             Trials =
             [
                 .. state.Trials.Select(trial =>
-                    NeedsDecision(trial) ? Apply(state, trial, rule.Decide(curves, curves.Trials[trial.Index])) : trial
+                    NeedsDecision(trial) ? Apply(trial, rule.Decide(curves, curves.Trials[trial.Index])) : trial
                 ),
             ],
         };
 
-        bool NeedsDecision(TrialRecord trial) => IsDue(state, trial) || (waits && trial.Phase == TrialPhase.Paused);
+        bool NeedsDecision(TrialRecord trial) => IsDue(trial) || (waits && trial.Phase == TrialPhase.Paused);
     }
 
     /// <summary>
@@ -50,7 +50,7 @@ internal static class EarlyStopping
         var (rule, curves) = (StoppingRules.Get(settings.Type), TrialScores.BuildCurves(state));
         var rungs = curves
             .Trials.Where(curve => curve.IsPaused && !curve.IsLost)
-            .GroupBy(curve => curve.Rung ?? state.Trials[curve.Index].JudgedAt)
+            .GroupBy(curve => curve.Rung)
             .OrderByDescending(rung => rung.Key);
         foreach (var rung in rungs)
         {
@@ -84,7 +84,7 @@ internal static class EarlyStopping
         return state with { Trials = TrialList.From(state.Trials).With([resumed]) };
     }
 
-    private static TrialRecord Apply(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)
+    private static TrialRecord Apply(TrialRecord trial, StoppingDecision verdict)
     {
         if (trial.Phase == TrialPhase.Paused)
         {
@@ -104,7 +104,7 @@ internal static class EarlyStopping
         {
             JudgedAt = trial.Values[^1].Step,
             Judged = verdict.Reason,
-            Rung = state.Rules == 0 ? 0 : verdict.Rung ?? trial.Rung,
+            Rung = verdict.Rung ?? trial.Rung,
         };
         return verdict.Action == TrialAction.Continue
             ? updated
@@ -119,12 +119,12 @@ internal static class EarlyStopping
     /// Returns true if the stopping rule has to evaluate a new checkpoint of a trial. Trials that repeat the best settings
     /// with other seeds always train to the end. Otherwise, settings would be ranked only by the seeds that went well.
     /// </summary>
-    private static bool IsDue(CoordinatorState state, TrialRecord trial) =>
+    private static bool IsDue(TrialRecord trial) =>
         trial.Phase.IsLive()
         && !trial.Stop
         && trial.Values.Count > 0
         && trial.Values[^1].Step > trial.JudgedAt
-        && (trial.Repeats is null || state.Rules == 0);
+        && trial.Repeats is null;
 }
 
 /// <summary>Reasons to halt a trial before its last step.</summary>

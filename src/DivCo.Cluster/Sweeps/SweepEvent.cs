@@ -56,9 +56,6 @@ internal sealed record SweepEvent
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
     public IReadOnlyList<RequestedTrial>? Wanted { get; init; }
 
-    /// <summary>Version of the decision rules from now on. Absent in sweeps of releases before 0.4.</summary>
-    public int? Rules { get; init; }
-
     public Struct? Parameters { get; init; }
 
     public string? Proposed { get; init; }
@@ -131,7 +128,6 @@ internal sealed record SweepEvent
             Ran = IfChanged(before.Ran, after.Ran),
             StopReason = before.StopReason == after.StopReason ? null : after.StopReason ?? "",
             Wanted = before.Wanted.Count == after.Wanted.Count ? null : after.Wanted,
-            Rules = IfChanged(before.Rules, after.Rules),
         };
         if (ofSweep != new SweepEvent { Kind = kind })
         {
@@ -167,7 +163,6 @@ internal sealed record SweepEvent
                     : StopReason.Length > 0 ? StopReason
                     : null,
                 Wanted = Wanted ?? state.Wanted,
-                Rules = Rules ?? state.Rules,
             };
         }
 

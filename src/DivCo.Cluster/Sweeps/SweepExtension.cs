@@ -128,7 +128,7 @@ internal static class SweepExtension
     }
 
     private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>
-        TriedCombinations.Find(SweepPlan.UpgradeRules(state) with { Spec = spec })?.AreExhausted == true
+        TriedCombinations.Find(state with { Spec = spec })?.AreExhausted == true
             ? "every combination of the searched values has been trained, and the same settings give the same weights; add values in the sweep file, or add seed to the searched parameters"
             : null;
 

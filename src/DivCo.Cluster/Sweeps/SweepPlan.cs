@@ -9,13 +9,6 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>Pure functions that decide what a sweep does next.</summary>
 internal static class SweepPlan
 {
-    /// <summary>
-    /// Version of the decision rules for new sweeps. Version 1 compares trials at every rung, and lets trials of
-    /// population-based training wait for each other. It also trains all repeats to the end, and equal settings only once.
-    /// To change how sweeps decide, add a version. Sweeps that were started with an older version must keep its rules.
-    /// </summary>
-    public const int NewestRules = 1;
-
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
     public static CoordinatorState Create(SweepSpec spec, DateTimeOffset now, string? trace = null) =>
         new()
@@ -26,7 +19,6 @@ internal static class SweepPlan
             RunsSince = now,
             Reason = "submitted",
             Trace = trace,
-            Rules = NewestRules,
         };
 
     /// <summary>
@@ -162,7 +154,7 @@ internal static class SweepPlan
         {
             state = Stop(
                 state,
-                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(trial => IsFailure(state, trial)).Reason}"
+                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(IsFailure).Reason}"
             );
         }
 
@@ -209,14 +201,9 @@ internal static class SweepPlan
         };
 
     /// <summary>Counts failed trials. Doesn't count trials that diverged, because their settings are at fault, not the cluster.</summary>
-    public static int CountFailures(CoordinatorState state) => state.Trials.Count(trial => IsFailure(state, trial));
+    public static int CountFailures(CoordinatorState state) => state.Trials.Count(IsFailure);
 
-    /// <summary>
-    /// Returns true if a trial counts towards <c>limits.max_failed</c>. A trial that
-    /// diverged doesn't, unless the sweep uses the rules of an earlier release.
-    /// </summary>
-    private static bool IsFailure(CoordinatorState state, TrialRecord trial) =>
-        trial.Phase == TrialPhase.Failed && (state.Rules == 0 || !trial.HasDiverged);
+    private static bool IsFailure(TrialRecord trial) => trial.Phase == TrialPhase.Failed && !trial.HasDiverged;
 
     /// <summary>Returns true if more trials have failed than <c>limits.max_failed</c> allows.</summary>
     public static bool HasTooManyFailures(CoordinatorState state, SweepSpec spec) =>
@@ -331,7 +318,6 @@ internal static class SweepPlan
     /// </summary>
     public static CoordinatorState Resume(CoordinatorState state, int? index)
     {
-        state = UpgradeRules(state);
         return state with
         {
             Phase = SweepPhase.Running,
@@ -358,7 +344,6 @@ internal static class SweepPlan
     /// <summary>Continues a sweep that got a new spec or more trials, even if it had ended. Trials that a user stopped stay stopped.</summary>
     public static CoordinatorState Reopen(CoordinatorState state, string reason)
     {
-        state = UpgradeRules(state);
         return state with
         {
             Phase = SweepPhase.Running,
@@ -377,16 +362,6 @@ internal static class SweepPlan
             ],
         };
     }
-
-    /// <summary>Switches a sweep of an earlier release to the newest decision rules.</summary>
-    public static CoordinatorState UpgradeRules(CoordinatorState state) =>
-        state.Rules == NewestRules
-            ? state
-            : state with
-            {
-                Rules = NewestRules,
-                Trials = [.. state.Trials.Select(trial => trial with { Rung = trial.JudgedAt })],
-            };
 
     /// <summary>Queues the trial for another run, which starts from its last checkpoint.</summary>
     public static TrialRecord Queue(TrialRecord trial, string reason) =>

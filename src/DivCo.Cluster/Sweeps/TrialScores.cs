@@ -90,13 +90,7 @@ internal static class TrialScores
     /// <summary>Returns the curves by which stopping rules compare trials.</summary>
     public static Curves BuildCurves(CoordinatorState state)
     {
-        if (state.Rules == 0)
-        {
-            return BuildLegacyCurves(state);
-        }
-
-        // Don't compare collapsed trials: their values may be good, but their images are useless.
-        var scoreOf = CreateScorer(state, trial => trial.Collapse.Found is null);
+        var scoreOf = CreateScorer(state);
         return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]) with
         {
             Left = state.Spec!.Limits.MaxTrials - state.Trials.Count(trial => !trial.IsOwn),
@@ -121,47 +115,24 @@ internal static class TrialScores
         }
     }
 
-    /// <summary>
-    /// Returns the curves as releases before 0.4 computed them. Used for sweeps that still have the decision rules of those releases.
-    /// </summary>
-    private static Curves BuildLegacyCurves(CoordinatorState state)
-    {
-        var scoreOf = CreateScorer(state, _ => true);
-        return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]);
-
-        Curve CreateCurve(TrialRecord trial) =>
-            new(
-                trial.Index,
-                SweepPlan.GetLastStep(state.Spec!, trial),
-                IsLonger(trial) ? [] : ComputeScores(trial, scoreOf)
-            )
-            {
-                IsLost = trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null,
-                IsEnded = trial.Phase.HasEnded() || trial.Stop,
-                IsPaused = trial.Phase == TrialPhase.Paused,
-            };
-    }
-
     private static List<(int Step, double Score)> ComputeScores(
         TrialRecord trial,
         Func<TrialRecord, StepValues, double> scoreOf
     ) => [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))];
 
     /// <summary>
-    /// Returns a function that scores a trial at one of its checkpoints. The score is NaN for trials that <paramref name="isCompared"/> excludes.
+    /// Returns a function that scores a trial at one of its checkpoints. The score of a collapsed trial is NaN: its values may be good, but
+    /// its images are useless.
     /// </summary>
-    private static Func<TrialRecord, StepValues, double> CreateScorer(
-        CoordinatorState state,
-        Func<TrialRecord, bool> isCompared
-    )
+    private static Func<TrialRecord, StepValues, double> CreateScorer(CoordinatorState state)
     {
         var metrics = MetricsOf(state.Spec!);
         if (metrics.Count == 1)
         {
-            return (trial, values) => isCompared(trial) ? ToScore(metrics[0], values.Values[0]) : double.NaN;
+            return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        var combined = CombineMetrics(state.Trials.Where(isCompared), metrics);
+        var combined = CombineMetrics(state.Trials.Where(trial => trial.Collapse.Found is null), metrics);
         return (trial, values) => combined.GetValueOrDefault((trial.Index, values.Step), double.NaN);
     }
 

@@ -22,13 +22,6 @@ internal static class TrialSearch
     public static int MaxTrials(CoordinatorState state)
     {
         var limits = state.Spec!.Limits;
-        if (state.Rules == 0)
-        {
-            return state.Spec.Method == SearchMethods.Grid
-                ? (int)Math.Min(GridSize.Compute(state.Spec), limits.MaxTrials)
-                : limits.MaxTrials;
-        }
-
         if (TriedCombinations.Find(state)?.UntriedCount is not { } left)
         {
             return limits.MaxTrials;
@@ -190,7 +183,7 @@ internal static class TrialSearch
             ? trial with
             {
                 Origin = SweepPlan.CreateOrigin(state, state.Trials[from], state.Trials[from].Checkpoints[^1]),
-                Rung = state.Rules == 0 ? 0 : state.Trials[from].Checkpoints[^1].Step,
+                Rung = state.Trials[from].Checkpoints[^1].Step,
             }
             : trial;
     }
@@ -219,18 +212,16 @@ internal static class TrialSearch
 
     /// <summary>Returns true if population-based training has lost a trial, and no other trial has replaced it yet.</summary>
     private static bool HasFreeSlot(CoordinatorState state) =>
-        state.Trials.Count(trial => HasLeft(state, trial))
-        > state.Trials.Count(trial => trial.Origin is not null && !trial.IsOwn);
+        state.Trials.Count(HasLeft) > state.Trials.Count(trial => trial.Origin is not null && !trial.IsOwn);
 
     /// <summary>
     /// Returns true if population-based training has to replace a trial, because the trial ended before
-    /// its last step. Releases before 0.4 replaced only trials that the stopping rule had ended.
+    /// its last step.
     /// </summary>
-    private static bool HasLeft(CoordinatorState state, TrialRecord trial) =>
+    private static bool HasLeft(TrialRecord trial) =>
         trial.Halt == TrialHalt.Stop
             ? trial.Phase != TrialPhase.Succeeded
-            : state.Rules > 0
-                && !trial.IsOwn
+            : !trial.IsOwn
                 && (
                     trial.Phase == TrialPhase.Failed || trial is { Phase: TrialPhase.Stopped, Collapse.Found: not null }
                 );

@@ -29,12 +29,12 @@ internal sealed class TriedCombinations
 
     /// <summary>
     /// Finds the combinations that the sweep has tried. Null if the sweep may try a combination again, for example because a parameter comes
-    /// from a range of real numbers. Also null for population-based training, and for sweeps that use the decision rules of an earlier release.
+    /// from a range of real numbers. Also null for population-based training.
     /// </summary>
     public static TriedCombinations? Find(CoordinatorState state)
     {
         var spec = state.Spec!;
-        if (state.Rules == 0 || SearchMethods.Get(spec.Method).Replaces)
+        if (SearchMethods.Get(spec.Method).Replaces)
         {
             return null;
         }

@@ -24,11 +24,7 @@ internal sealed class HalvingRule : IStoppingRule
     /// </summary>
     public StoppingDecision Decide(Curves curves, Curve trial)
     {
-        if (trial.Rung is not { } last)
-        {
-            return DecideLegacy(curves, trial);
-        }
-
+        var last = trial.Rung;
         var reached = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step;
         var due = Rungs(curves, trial.Steps)
             .Where(rung => rung <= reached && (rung > last || (rung == last && trial.IsPaused)));
@@ -43,22 +39,6 @@ internal sealed class HalvingRule : IStoppingRule
         }
 
         return verdict ?? new StoppingDecision(TrialAction.Continue, DescribeProgress(last)) { Rung = last };
-    }
-
-    /// <summary>
-    /// Decides like releases before 0.4, so that their sweeps can be replayed: only at the newest rung, and only with the first checkpoint
-    /// that reaches it.
-    /// </summary>
-    private static StoppingDecision DecideLegacy(Curves curves, Curve trial)
-    {
-        if (FindHighestRung(curves, trial) is not { } rung)
-        {
-            return new StoppingDecision(TrialAction.Continue, DescribeProgress(0));
-        }
-
-        return !trial.IsPaused && trial.Values.Count(value => value.Step >= rung) > 1
-            ? new StoppingDecision(TrialAction.Continue, DescribeProgress(rung))
-            : Compare(curves, trial, rung);
     }
 
     private static string DescribeProgress(int rung) =>
@@ -145,18 +125,6 @@ internal sealed class HalvingRule : IStoppingRule
 
             yield return (int)rung;
         }
-    }
-
-    /// <summary>
-    /// Returns the highest rung that the trial has reached. Null if there is none, or if the trial has made all its steps.
-    /// </summary>
-    private static int? FindHighestRung(Curves curves, Curve trial)
-    {
-        var reached = Rungs(curves, trial.Steps)
-            .TakeWhile(rung => trial.ScoreAt(rung) is not null)
-            .Select(rung => (int?)rung)
-            .LastOrDefault();
-        return trial.ScoreAt(trial.Steps) is null ? reached : null;
     }
 
     /// <summary>Returns Kendall's tau-a between the values at a rung and the final ones.</summary>

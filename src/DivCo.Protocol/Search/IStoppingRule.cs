@@ -67,10 +67,9 @@ public sealed record Curve(int Index, int Steps, IReadOnlyList<(int Step, double
     public bool IsManual { get; init; }
 
     /// <summary>
-    /// The last step at which the trial was compared with others (its last rung). A paused trial was paused at this step. Null in sweeps of releases
-    /// before 0.4, which didn't record it.
+    /// The last step at which the trial was compared with others (its last rung). A paused trial was paused at this step.
     /// </summary>
-    public int? Rung { get; init; }
+    public int Rung { get; init; }
 
     /// <summary>
     /// Returns the score at the first checkpoint at or after a step. Null if the trial hasn't reached this step. NaN counts as the worst score.

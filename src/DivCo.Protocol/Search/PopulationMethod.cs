@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol.Search;
 
 /// <summary>
@@ -50,11 +48,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
     /// <summary>Compares a member with the others at every comparison step that it has reached since the last call.</summary>
     public StoppingDecision Decide(Curves curves, Curve trial)
     {
-        if (trial.Rung is not { } last)
-        {
-            return DecideLegacy(curves, trial);
-        }
-
+        var last = trial.Rung;
         var slice = Slice(curves);
         var reached = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step;
         var verdict = new StoppingDecision(TrialAction.Continue, $"is compared with the others every {slice} steps")
@@ -119,40 +113,6 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
         && member.ScoreAt(step) is not null
         && (!member.IsEnded || member.Rung >= step);
 
-    /// <summary>
-    /// Decides like releases before 0.4, so that their sweeps can be replayed. In those releases, members didn't wait for each other, and
-    /// their newest values were compared.
-    /// </summary>
-    private static StoppingDecision DecideLegacy(Curves curves, Curve trial)
-    {
-        var step = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step;
-        if (step == 0 || step >= trial.Steps || step % Slice(curves) != 0)
-        {
-            return new StoppingDecision(
-                TrialAction.Continue,
-                $"is compared with the others every {Slice(curves)} steps"
-            );
-        }
-
-        var others = curves.Trials.Where(other => other is { IsEnded: false, Values.Count: > 0 }).ToList();
-        var better = others.Count(other => (Newest(other), other.Index).CompareTo((Newest(trial), trial.Index)) < 0);
-        var standing = string.Create(
-            CultureInfo.InvariantCulture,
-            $"rank {better + 1} of {others.Count} by the latest values, at step {step}"
-        );
-        if (better < others.Count - (others.Count / Share))
-        {
-            return new StoppingDecision(TrialAction.Continue, standing);
-        }
-
-        return curves.Left <= 0
-            ? new StoppingDecision(
-                TrialAction.Continue,
-                $"{standing}; continues, because limits.max_trials allows no replacement"
-            )
-            : new StoppingDecision(TrialAction.Stop, $"{standing}; another trial replaces it");
-    }
-
     public (double Share, string Ground) EstimateSteps(int steps, Curves curves) =>
         (
             1,
@@ -166,18 +126,11 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
         return
         [
             .. population
-                .OrderBy(member =>
-                    member.Curve.Rung is null
-                        ? Newest(member.Curve)
-                        : member.Curve.ScoreAt(common) ?? double.PositiveInfinity
-                )
+                .OrderBy(member => member.Curve.ScoreAt(common) ?? double.PositiveInfinity)
                 .ThenBy(member => member.Curve.Index)
                 .Take((population.Count + Share - 1) / Share),
         ];
     }
-
-    private static double Newest(Curve trial) =>
-        trial.IsLost || double.IsNaN(trial.Values[^1].Score) ? double.PositiveInfinity : trial.Values[^1].Score;
 
     /// <summary>Returns the number of steps between two comparisons, a multiple of the steps between two checkpoints.</summary>
     private static int Slice(Curves curves) =>

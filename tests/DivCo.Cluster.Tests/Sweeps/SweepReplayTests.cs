@@ -1,4 +1,3 @@
-using System.IO.Compression;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Server;
@@ -38,31 +37,6 @@ public sealed class SweepReplayTests : IDisposable
         var other = SweepReplay.Check(events);
         Assert.Equal(early, other.Turn is not null);
         Assert.True(!early || (other.Turn >= events[changed].Turn && other.Written != other.Again), $"{other}");
-    }
-
-    /// <summary>
-    /// Sweeps of release 0.3.1 on simulated devices. A sweep keeps the rules of the
-    /// release that started it, even faulty ones, until a user resumes or extends it.
-    /// </summary>
-    [Theory]
-    [InlineData("asha")]
-    [InlineData("confirm")]
-    [InlineData("few")]
-    [InlineData("grid")]
-    [InlineData("pbt")]
-    public async Task A_replay_reproduces_the_decisions_of_an_earlier_release(string sweep)
-    {
-        var recorded = System.IO.Path.Combine(AppContext.BaseDirectory, $"{sweep}-0.3.1.jsonl.gz");
-        Directory.CreateDirectory(System.IO.Path.GetDirectoryName(Path)!);
-        await using (var file = File.Create(Path))
-        await using (var unpacked = new GZipStream(File.OpenRead(recorded), CompressionMode.Decompress))
-        {
-            await unpacked.CopyToAsync(file, TestContext.Current.CancellationToken);
-        }
-
-        var replay = SweepReplay.Check(DecisionFile.Read(Path));
-        Assert.Equal(("", "", null), (replay.Written, replay.Again, replay.Turn));
-        Assert.InRange(replay.Decisions, 5, 1000);
     }
 
     public void Dispose() => _folder.Dispose();
