@@ -210,11 +210,6 @@ internal static class CommandTree
                 Arguments.Here,
                 Arguments.ServerPath,
             }.WithAction(invoke, DeviceCommands.ListAsync),
-            new Command("usage", "Show how many device-hours each team, owner or sweep used, including deleted sweeps.")
-            {
-                UsageCommand.Since,
-                UsageCommand.By,
-            }.WithAction(invoke, UsageCommand.RunAsync),
             new Command(
                 "verify",
                 "Check on this machine that any number of workers trains identical weights, with a few steps of the first trial."

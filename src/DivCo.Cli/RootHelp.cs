@@ -18,7 +18,7 @@ internal static class RootHelp
         ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "import", "schema"]),
-        ("Servers", ["serve", "submit", "devices", "usage", "token", "certs", "restore"]),
+        ("Servers", ["serve", "submit", "devices", "token", "certs", "restore"]),
         ("This machine", ["verify", "completion"]),
     ];
 
@@ -64,8 +64,6 @@ internal static class RootHelp
         ["server"] = "serve",
         ["gpus"] = "devices",
         ["gpu"] = "devices",
-        ["quota"] = "usage",
-        ["billing"] = "usage",
         ["estimate"] = "plan",
         ["test"] = "verify",
         ["fields"] = "explain",

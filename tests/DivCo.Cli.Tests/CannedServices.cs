@@ -211,30 +211,4 @@ internal sealed class CannedDevices : ClusterService.ClusterServiceBase
                 Warnings = { "the certificate silo.crt expires in 12 days, on 2027-01-02; replace it before then" },
             }
         );
-
-    /// <summary>Returns the usage of a sweep, of a deleted sweep, and of one that an earlier release trained.</summary>
-    public override Task<Usage> GetUsage(GetUsageRequest request, ServerCallContext context) =>
-        Task.FromResult(
-            new Usage
-            {
-                Entries =
-                {
-                    new UsageEntry
-                    {
-                        SweepId = "demo",
-                        Owner = "alice",
-                        Team = "vision",
-                        DeviceSeconds = 3600,
-                        IsPartial = true,
-                    },
-                    new UsageEntry
-                    {
-                        Owner = "bob",
-                        Team = "vision",
-                        DeviceSeconds = 7200,
-                    },
-                    new UsageEntry { SweepId = "old", IsPartial = true },
-                },
-            }
-        );
 }

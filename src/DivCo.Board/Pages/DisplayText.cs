@@ -72,12 +72,12 @@ internal static class DisplayText
     }
 
     /// <summary>Describes where the time of a sweep or trial went, such as "5 min 2 s preparing · 1 h 3 min training · 2.10 device-hours".</summary>
-    /// <param name="time">Null if the times are unknown, because an earlier release trained the sweep or trial.</param>
+    /// <param name="time">Null if the times are unknown, because records were lost.</param>
     public static string Time(TimeSpent? time)
     {
         if (time is null)
         {
-            return "unknown, because an earlier release didn't measure it";
+            return "unknown, because records were lost";
         }
 
         (string Name, double Seconds)[] parts =

@@ -283,7 +283,7 @@ internal static class Arguments
     );
     public static readonly Option<string?> TokenTeam = new("--team")
     {
-        Description = "Team of the token's owner, which appears on sweeps and in 'divco usage'",
+        Description = "Team of the token's owner, which appears on sweeps and in metrics",
         HelpName = "team",
         Validators =
         {

@@ -29,7 +29,6 @@ internal static class AccessRules
         ["/divco.v1.CheckpointService/DownloadSample"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/ListDevices"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/GetAccess"] = AccessRole.Viewer,
-        ["/divco.v1.ClusterService/GetUsage"] = AccessRole.Viewer,
         ["/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"] = AccessRole.Viewer,
     };
 

@@ -93,8 +93,6 @@ internal sealed class CoordinatorGrain(
 
     public Task<Trial?> Trial(int index) => _reader.GetTrial(index);
 
-    public Task<DeviceUsage?> GetUsage() => _reader.GetUsage();
-
     public Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial) => Task.FromResult(_reader.GetCheckpoints(trial));
 
     public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepPlan.Stop(state, trial), null));
@@ -118,7 +116,7 @@ internal sealed class CoordinatorGrain(
 
         var last = _reader.GetLastKnown();
         await _files.Delete();
-        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id, DeviceUsage.Create(State));
+        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
         await Write(next);
         return new SweepChange(last);
     }

@@ -53,10 +53,6 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
     Task<SweepChange> Add(AddTrialsRequest request);
 
-    /// <summary>Returns the sweep's device time until now. Null if the sweep doesn't exist.</summary>
-    [AlwaysInterleave]
-    Task<DeviceUsage?> GetUsage();
-
     /// <summary>Returns the checkpoints that are kept for one trial, oldest first. Null if there is no such trial.</summary>
     [AlwaysInterleave]
     Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial);

@@ -113,7 +113,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         var until = isRunning ? lastDecision : trial.EndedAt ?? lastDecision;
         var isComplete = trial.StartedAt is null || (!isRunning && trial.EndedAt == endedAt?.ToDateTimeOffset());
         var times = TimeSpentView.Parse(shown, until);
-        return times is null || isComplete ? times : times with { UnknownUntil = until };
+        return times is null || isComplete ? times : times with { IsPartial = true };
     }
 
     /// <param name="decided">The state according to decisions.jsonl. It shows whether the trial has collapsed, but not why.</param>

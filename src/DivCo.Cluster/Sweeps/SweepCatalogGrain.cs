@@ -8,14 +8,7 @@ public interface ISweepCatalogGrain : IGrainWithIntegerKey
 {
     Task Add(string id);
 
-    /// <summary>
-    /// Removes a sweep and adds its device time to the total of the deleted sweeps. Both
-    /// changes are saved in one write, so the time is counted exactly once, even after a crash.
-    /// </summary>
-    Task Remove(string id, DeviceUsage usage);
-
-    /// <summary>Returns the device time of all deleted sweeps, by owner and team.</summary>
-    Task<IReadOnlyList<DeviceUsage>> GetDeletedUsage();
+    Task Remove(string id);
 
     /// <summary>Returns the ids that follow <paramref name="after"/> sorted by their characters, at most <paramref name="count"/> of them.</summary>
     Task<IReadOnlyList<string>> List(string after, int count);
@@ -30,17 +23,12 @@ public sealed record SweepCatalogState
     /// <summary>The catalog has read the journal of restored sweeps up to this batch. See <see cref="RestoredSweeps"/>.</summary>
     [Id(330)]
     public long Restored { get; init; }
-
-    /// <summary>Device time of deleted sweeps, by owner and team. Null if none is recorded.</summary>
-    [Id(360)]
-    public IReadOnlyList<DeviceUsage>? Deleted { get; init; }
 }
 
 [ControlPlacement]
 internal sealed class SweepCatalogGrain(
     [PersistentState("sweep-catalog")] IPersistentState<SweepCatalogState> record,
-    IJournal journal,
-    TimeProvider time
+    IJournal journal
 ) : Grain, ISweepCatalogGrain
 {
     public async Task Add(string id)
@@ -61,21 +49,15 @@ internal sealed class SweepCatalogGrain(
         }
     }
 
-    public async Task Remove(string id, DeviceUsage usage)
+    public async Task Remove(string id)
     {
         await AddRestored(); // the sweep may have been restored just now, so that the catalog doesn't list it yet
         if (record.State.Ids.Contains(id))
         {
-            var next = record.State with
-            {
-                Ids = [.. record.State.Ids.Where(other => other != id)],
-                Deleted = DeviceUsage.Add(record.State.Deleted ?? [], usage, time.GetUtcNow()),
-            };
+            var next = record.State with { Ids = [.. record.State.Ids.Where(other => other != id)] };
             await record.Write(next, DeactivateOnIdle);
         }
     }
-
-    public Task<IReadOnlyList<DeviceUsage>> GetDeletedUsage() => Task.FromResult(record.State.Deleted ?? []);
 
     public async Task<IReadOnlyList<string>> List(string after, int count)
     {

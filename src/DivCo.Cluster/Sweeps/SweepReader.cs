@@ -54,12 +54,6 @@ internal sealed class SweepReader(
         return view;
     }
 
-    public async Task<DeviceUsage?> GetUsage()
-    {
-        var state = await Refresh();
-        return state.Spec is null ? null : DeviceUsage.Create(state);
-    }
-
     /// <summary>
     /// Returns the checkpoints that are kept for a trial, oldest first, including
     /// those that the trial has just reported. Null if there is no such trial.

@@ -274,7 +274,10 @@ internal static class TimeSpentView
     /// <summary>Adds up the times of several trials. Null if the trials have trained, but their times are unknown.</summary>
     public static TimeSpent? Create(IReadOnlyList<TrialRecord> trials)
     {
-        var sum = new TimeSpent { IsPartial = trials.Any(DeviceUsage.IsPartial) };
+        var sum = new TimeSpent
+        {
+            IsPartial = trials.Any(trial => trial.Times?.IsPartial ?? trial.StartedAt is not null),
+        };
         var known = trials.Select(trial => trial.Times).OfType<TrialTimes>().ToList();
         foreach (var times in known)
         {
@@ -289,10 +292,7 @@ internal static class TimeSpentView
         return known.Count == 0 && sum.IsPartial ? null : sum;
     }
 
-    /// <summary>
-    /// Returns the times of a trial whose record is rebuilt. sweep.json has only
-    /// the total device time, so all of it is counted for the trial's last day.
-    /// </summary>
+    /// <summary>Returns the times of a trial whose record is rebuilt.</summary>
     /// <param name="shown">The times in sweep.json. Null if it has none.</param>
     /// <param name="until">When the trial last trained.</param>
     public static TrialTimes? Parse(TimeSpent? shown, DateTimeOffset until) =>
@@ -300,14 +300,14 @@ internal static class TimeSpentView
             ? null
             : new TrialTimes
             {
-                UnknownUntil = shown.IsPartial ? until : null,
+                IsPartial = shown.IsPartial,
                 Until = until,
                 Queued = FromSeconds(shown.Queued),
                 Preparing = FromSeconds(shown.Preparing),
                 Training = FromSeconds(shown.Training),
                 Repeating = FromSeconds(shown.Repeating),
                 Blocked = FromSeconds(shown.Blocked),
-                Days = [new DeviceDay(DateOnly.FromDateTime(until.UtcDateTime), FromSeconds(shown.DeviceSeconds))],
+                DeviceTime = FromSeconds(shown.DeviceSeconds),
             };
 
     /// <summary>Rounds to the nearest tick. TimeSpan.FromSeconds would round down.</summary>

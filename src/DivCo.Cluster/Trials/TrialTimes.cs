@@ -1,4 +1,3 @@
-using System.Text.Json.Serialization;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 
@@ -8,9 +7,9 @@ namespace DivCo.Cluster.Trials;
 [GenerateSerializer, Immutable]
 public sealed record TrialTimes
 {
-    /// <summary>Time before this moment is missing, because it wasn't counted. Null if no time is missing.</summary>
+    /// <summary>True if some time is missing, because the trial's record was lost.</summary>
     [Id(0)]
-    public DateTimeOffset? UnknownUntil { get; init; }
+    public bool IsPartial { get; init; }
 
     /// <summary>The trial's time was counted up to this moment.</summary>
     [Id(1)]
@@ -37,24 +36,18 @@ public sealed record TrialTimes
     [Id(6)]
     public TimeSpan Blocked { get; init; }
 
-    /// <summary>Device time by day, oldest first.</summary>
+    /// <summary>Time of each leased device, added up.</summary>
     [Id(7)]
-    public IReadOnlyList<DeviceDay> Days { get; init; } = [];
-
-    /// <summary>Device time in total.</summary>
-    [JsonIgnore]
-    public TimeSpan DeviceTime => DeviceDay.Sum(Days.Select(day => day.Time));
+    public TimeSpan DeviceTime { get; init; }
 
     /// <summary>The highest step that the trial has reported. While the trial trains lower steps, it's repeating lost work.</summary>
     [Id(8)]
     public int Furthest { get; init; }
 
     /// <summary>Starts to count a trial's time.</summary>
-    /// <param name="hasTrained">
-    /// True if the trial has trained before, but that time wasn't counted: it trained on an earlier release, or its record was lost.
-    /// </param>
+    /// <param name="hasTrained">True if the trial has trained before, but its record was lost.</param>
     public static TrialTimes Begin(DateTimeOffset now, bool hasTrained) =>
-        new() { UnknownUntil = hasTrained ? now : null, Until = now };
+        new() { IsPartial = hasTrained, Until = now };
 
     /// <summary>Adds the time since the last call.</summary>
     /// <param name="state">The trial's state during this time.</param>
@@ -94,7 +87,7 @@ public sealed record TrialTimes
         {
             Until = now,
             Queued = Queued + (now - end),
-            Days = DeviceDay.Add(Days, Until, end, lease.Devices.Count),
+            DeviceTime = DeviceTime + (leased * lease.Devices.Count),
         };
         var isTraining = state.Quorum.Phase == QuorumPhase.Running;
         if (obstacle is { IsRedis: false } || (obstacle is not null && !isTraining))
@@ -120,40 +113,4 @@ public sealed record TrialTimes
     }
 
     private static DateTimeOffset Min(DateTimeOffset one, DateTimeOffset other) => one < other ? one : other;
-}
-
-/// <summary>Device time on one day in UTC: the time of each leased device, added up.</summary>
-[GenerateSerializer, Immutable]
-public sealed record DeviceDay([property: Id(0)] DateOnly Day, [property: Id(1)] TimeSpan Time)
-{
-    /// <summary>Adds a period in which this number of devices was leased.</summary>
-    public static IReadOnlyList<DeviceDay> Add(
-        IReadOnlyList<DeviceDay> days,
-        DateTimeOffset from,
-        DateTimeOffset to,
-        int devices
-    )
-    {
-        List<DeviceDay> all = [.. days];
-        while (from < to && devices > 0)
-        {
-            var midnight = new DateTimeOffset(from.UtcDateTime.Date.AddDays(1), TimeSpan.Zero);
-            var end = to < midnight ? to : midnight;
-            all.Add(new DeviceDay(DateOnly.FromDateTime(from.UtcDateTime), (end - from) * devices));
-            from = end;
-        }
-
-        return all.Count == days.Count ? days : Sum(all);
-    }
-
-    /// <summary>Merges all entries of a day into one. Returns the days in their order.</summary>
-    public static IReadOnlyList<DeviceDay> Sum(IEnumerable<DeviceDay> days) =>
-        [
-            .. days.GroupBy(day => day.Day)
-                .OrderBy(day => day.Key)
-                .Select(day => new DeviceDay(day.Key, Sum(day.Select(part => part.Time)))),
-        ];
-
-    public static TimeSpan Sum(IEnumerable<TimeSpan> times) =>
-        times.Aggregate(TimeSpan.Zero, (sum, time) => sum + time);
 }

@@ -52,7 +52,6 @@ public sealed class AccessRulesTests
                 is "Get"
                     or "GetAccess"
                     or "GetTrial"
-                    or "GetUsage"
                     or "History"
                     or "Decisions"
                     or "List"

@@ -34,9 +34,7 @@ public sealed class RebuiltSweepTests : IDisposable
         var rebuilt = Rebuild(record.State);
         Assert.Equal(Show(record.State), Show(rebuilt.State));
         Assert.Equal(("alice", "vision"), (rebuilt.State.SubmittedBy, rebuilt.State.Team));
-        var (lost, used) = (DeviceUsage.Create(record.State), DeviceUsage.Create(rebuilt.State));
-        Assert.Equal(lost.SumSince(DateOnly.MinValue), used.SumSince(DateOnly.MinValue));
-        Assert.Equal(DateOnly.FromDateTime(DateTime.UnixEpoch), Assert.Single(used.Days).Day);
+        Assert.Equal(TimeSpentView.Create(record.State.Trials), TimeSpentView.Create(rebuilt.State.Trials));
         Assert.Empty(rebuilt.Events);
     }
 
@@ -62,7 +60,7 @@ public sealed class RebuiltSweepTests : IDisposable
         Assert.All(wasTraining, trial =>
         {
             var times = rebuilt.State.Trials[trial.Index].Times!;
-            Assert.Equal((trial.Times!.DeviceTime, lost.DecidedAt), (times.DeviceTime, times.UnknownUntil));
+            Assert.Equal((trial.Times!.DeviceTime, true), (times.DeviceTime, times.IsPartial));
         });
         var journal = Journal("after");
         Assert.True(await SweepRecord.TryRestore(journal, "s", rebuilt, written.Length));
@@ -161,15 +159,11 @@ public sealed class RebuiltSweepTests : IDisposable
             EndedAt = phase.HasEnded() ? now : null,
             Times = new TrialTimes
             {
-                UnknownUntil = trial.Index == 1 ? DateTimeOffset.UnixEpoch : null,
+                IsPartial = trial.Index == 1,
                 Until = now,
                 Queued = TimeSpan.FromTicks(2_900_001),
                 Training = TimeSpan.FromTicks(step * 1_234_567L),
-                Days =
-                [
-                    new DeviceDay(new DateOnly(1969, 12, 31), TimeSpan.FromTicks(1_000_003)),
-                    new DeviceDay(new DateOnly(1970, 1, 1), TimeSpan.FromTicks(step * 1_234_567L)),
-                ],
+                DeviceTime = TimeSpan.FromTicks(1_000_003 + (step * 1_234_567L)),
             },
         };
     }

@@ -1,25 +1,22 @@
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Server;
-using DivCo.Cluster.Trials;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
 public sealed class SweepCatalogTests
 {
     [Fact]
-    public async Task A_restored_sweep_that_nobody_has_listed_can_be_deleted_and_its_device_time_counts()
+    public async Task A_restored_sweep_that_nobody_has_listed_can_be_deleted()
     {
         using var folder = new TemporaryFolder();
         var journal = new FolderJournal(new FolderStore(new FolderOptions { Path = folder.Path }));
         await RestoredSweeps.Add(journal, "kept");
         await RestoredSweeps.Add(journal, "deleted");
-        var catalog = new SweepCatalogGrain(new CatalogRecord(), journal, TimeProvider.System);
-        var day = new DateOnly(2026, 12, 21);
+        var catalog = new SweepCatalogGrain(new CatalogRecord(), journal);
 
-        await catalog.Remove("deleted", new DeviceUsage("alice", null, [new DeviceDay(day, TimeSpan.FromHours(1))]));
+        await catalog.Remove("deleted");
         Assert.Equal(["kept"], await catalog.List("", 10));
-        Assert.Equal(TimeSpan.FromHours(1), Assert.Single(await catalog.GetDeletedUsage()).SumSince(DateOnly.MinValue));
     }
 
     private sealed class CatalogRecord : IPersistentState<SweepCatalogState>

@@ -37,7 +37,7 @@ public sealed class TrialTimesTests
 
         Assert.Equal((33, 20, 57), (Seconds(_times.Queued), Seconds(_times.Preparing), Seconds(_times.Training)));
         Assert.Equal((60, 20), (Seconds(_times.Repeating), Seconds(_times.Blocked)));
-        Assert.Equal([(1, 2 * 30), (2, (2 * 52) + 75)], _times.Days.Select(day => (day.Day.Day, Seconds(day.Time))));
+        Assert.Equal((2 * 30) + (2 * 52) + 75, Seconds(_times.DeviceTime));
     }
 
     /// <summary>

@@ -94,27 +94,7 @@ public sealed class OwnerTests
         using var other = GrpcChannel.ForAddress(south.Address);
         await As(_alice, other).StopAsync(new StopRequest { Id = "hers" }, cancellationToken: Cancellation);
         await scenario.Sweep("hers").WaitUntil("stop", sweep => sweep.Status.State == State.Stopped);
-        var used = await Usage(scenario, "hers");
-        Assert.InRange(used, 1 / 3600.0, 1);
         (await scenario.Run("delete", "hers", "--yes")).MustSucceed();
-        Assert.Equal(used, await Usage(scenario, null));
-    }
-
-    /// <summary>Returns the device-hours in the usage report, which must contain exactly one sweep.</summary>
-    /// <param name="sweep">Expected ID of the sweep in the report. Null if the sweep was deleted.</param>
-    private static async Task<double> Usage(Scenario scenario, string? sweep)
-    {
-        var answer = await scenario.Run("usage", "--by", "sweep", "--output", "json");
-        var usage = Assert.Single(answer.Json.GetProperty("usage").EnumerateArray());
-        Assert.Equal(
-            (sweep, "alice", "vision"),
-            (
-                usage.GetProperty("sweep").GetString(),
-                usage.GetProperty("owner").GetString(),
-                usage.GetProperty("team").GetString()
-            )
-        );
-        return usage.GetProperty("device_hours").GetDouble();
     }
 
     private static SweepService.SweepServiceClient As(string token, GrpcChannel channel) =>
