@@ -122,30 +122,6 @@ public sealed class ResolvedTrialTests
         Assert.Equal(ParameterPath.With(stored.Trial, drawn), SweepDefaults.Resolve(stored, drawn));
     }
 
-    /// <summary>A sweep that was submitted before a default changed keeps the old default, so its trials keep their hash.</summary>
-    [Fact]
-    public void Trials_of_an_earlier_release_keep_the_defaults_of_then()
-    {
-        var file = Specs.Of(
-            """
-            {"name": "e", "seed": 3, "method": "grid", "parameters": {"objective": {"values": ["none", "divco"]}}, "trial": {"task": "paired", "steps": 10}}
-            """
-        );
-        var stored = SweepDefaults.ApplyEarlier(file).Last();
-        Assert.False(stored.HasDefaults);
-        Assert.Equal(
-            "7305d1f8a87e1069ee47eb0af5b874ccc9e8156f5c3a065a16dc0c118d844340",
-            TrialHash.Of(Resolve(stored, ("objective", Value.ForString("divco"))))
-        );
-        Assert.Equal(("generator", 1.0, false), Changed(stored));
-        Assert.Equal(("vae", 0.1, true), Changed(SweepDefaults.Apply(file)));
-
-        static (string, double, bool) Changed(SweepSpec spec) =>
-            Resolve(spec, ("objective", Value.ForString("divco"))) is var trial
-                ? (trial.Encoder, trial.Tau, trial.ExtraCode)
-                : default;
-    }
-
     private static TrialSpec Resolve(SweepSpec spec, params (string Path, Value Value)[] drawn) =>
         SweepDefaults.Resolve(spec, drawn.Select(one => KeyValuePair.Create(one.Path, one.Value)));
 }

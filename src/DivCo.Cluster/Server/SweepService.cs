@@ -38,18 +38,8 @@ internal sealed class SweepService(
                 ? request.Id
                 : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
         var known = await _admission.Check(id, spec, existing: null, context);
-
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        var isTaken = await Submit(known);
-        if (!isTaken)
-        {
-            foreach (var earlier in SweepDefaults.ApplyEarlier(request.Spec!))
-            {
-                isTaken = isTaken || await Submit(earlier);
-            }
-        }
-
-        if (!isTaken)
+        if (!await Submit(known))
         {
             var file = Path.Combine(options.GetSweepFolder(id), SpecFile.Name);
             var isDeleted = await GetCoordinator(id).Get(withTrials: false) is null && !File.Exists(file);

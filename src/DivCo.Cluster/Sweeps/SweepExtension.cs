@@ -29,16 +29,6 @@ internal static class SweepExtension
             );
         }
 
-        // If a stored spec has no field "defaults", an early release wrote it. That release had only version 1 of the default values.
-        if (Math.Max(1, old.Defaults) is var before && before != Math.Max(1, spec.Defaults))
-        {
-            yield return new(
-                "defaults",
-                $"is {spec.Defaults}, but the sweep uses the defaults of an earlier release; set defaults: {before} below spec in the sweep file"
-            );
-            yield break;
-        }
-
         foreach (
             var path in ParameterPath.All.Where(path =>
                 !old.Parameters.ContainsKey(path) && !spec.Parameters.ContainsKey(path)

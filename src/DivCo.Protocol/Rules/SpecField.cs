@@ -50,11 +50,6 @@ public sealed record FieldCondition(string Text, Func<TrialSpec, bool> Holds, st
 public sealed record FieldDefault(string Text)
 {
     /// <summary>
-    /// The default before this one, and the version of the defaults in which this one replaced it. Null if the default never changed.
-    /// </summary>
-    private (FieldDefault Default, int ReplacedIn)? Earlier { get; init; }
-
-    /// <summary>
     /// Returns the default of a trial. Null if the trial has none. May depend on fields that are marked with
     /// <see cref="SpecField.Decides"/>.
     /// </summary>
@@ -68,17 +63,6 @@ public sealed record FieldDefault(string Text)
     /// field keep their hash. Every new field of a trial needs such a default.
     /// </summary>
     internal object? Implied { get; init; }
-
-    /// <summary>
-    /// Returns a copy of this default that remembers the earlier default. Sweeps that were submitted with the earlier one keep
-    /// it, because their trials would otherwise change.
-    /// </summary>
-    /// <param name="since">First version of the defaults (field <c>defaults</c>) with the new value.</param>
-    internal FieldDefault Replacing(FieldDefault earlier, int since) => this with { Earlier = (earlier, since) };
-
-    /// <summary>Returns the default that applies to a sweep.</summary>
-    internal FieldDefault For(SweepSpec spec) =>
-        Earlier is var (earlier, replacedIn) && spec.Defaults < replacedIn ? earlier.For(spec) : this;
 
     public static implicit operator FieldDefault(string value) => Always(value);
 

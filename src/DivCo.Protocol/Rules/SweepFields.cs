@@ -14,11 +14,6 @@ public static class SweepFields
     /// </summary>
     public const string Parameter = "parameters.<path>";
 
-    /// <summary>
-    /// Version of the defaults that new sweeps get. If you change a default, keep the old one with <see cref="FieldDefault.Replacing"/>.
-    /// </summary>
-    internal const int NewestDefaults = 3;
-
     internal static readonly MessagePaths Paths = new(SweepSpec.Descriptor);
 
     internal static readonly SpecField Name = new(
@@ -65,8 +60,10 @@ public static class SweepFields
             "Metric that trials and checkpoints are compared by."
         )
         {
-            Default = MetricWithout(MetricNames.EnergyDistance)
-                .Replacing(MetricWithout(MetricNames.Diversity), since: 3),
+            Default = new($"{MetricNames.EnergyDistance}; the first of metrics")
+            {
+                OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : MetricNames.EnergyDistance,
+            },
         },
         new(
             "metric.goal",
@@ -222,17 +219,6 @@ public static class SweepFields
             Default = new("4 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 4 },
         },
         new(
-            "defaults",
-            new FieldRule.Range(1, NewestDefaults),
-            "Version of the defaults for missing fields: 3 as listed here, 2 as in release 0.3, or 1 as before."
-        )
-        {
-            Default = new($"{NewestDefaults}; a sweep keeps the version that it was submitted with")
-            {
-                OfSweep = _ => NewestDefaults,
-            },
-        },
-        new(
             "order",
             new FieldRule.Names(SweepSpecRules.LogicalOrder),
             "With logical, each trial knows the results of a fixed set of earlier ones, so the sweep is the same on any number of devices."
@@ -301,10 +287,6 @@ public static class SweepFields
         keys.Count <= 12
             ? string.Join(", ", keys)
             : $"those that 'divco explain{(group.Length > 0 ? " " + group : "")}' lists";
-
-    /// <summary>Returns the default metric of a sweep: the first of <c>metrics</c>, or otherwise the given one.</summary>
-    private static FieldDefault MetricWithout(string name) =>
-        new($"{name}; the first of metrics") { OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : name };
 
     /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves.</summary>
     internal static string GoalOf(Metric metric) =>

@@ -23,14 +23,9 @@ public static class SweepDefaults
     {
         var complete = spec.Clone();
         complete.Trial ??= new TrialSpec();
-        if (!complete.HasDefaults)
-        {
-            complete.Defaults = SweepFields.NewestDefaults; // the other defaults depend on it
-        }
-
         foreach (var field in SweepFields.Own.Where(field => SweepFields.Paths.Get(complete, field.Path) is null))
         {
-            var own = field.Default?.For(complete);
+            var own = field.Default;
             if ((own?.OfSweep?.Invoke(complete) ?? own?.OfTrial?.Invoke(complete.Trial)) is { } value)
             {
                 SweepFields.Paths.Set(complete, field.Path, value);
@@ -44,24 +39,6 @@ public static class SweepDefaults
 
         TrialDefaults.Apply(complete);
         return complete;
-    }
-
-    /// <summary>
-    /// Returns the specs that earlier releases stored for the same sweep file, with the defaults of that time. With these specs, the server notices
-    /// that the file was already submitted to an earlier release. Empty if the spec has the field <c>defaults</c>.
-    /// </summary>
-    public static IEnumerable<SweepSpec> ApplyEarlier(SweepSpec spec)
-    {
-        for (var defaults = SweepFields.NewestDefaults - 1; !spec.HasDefaults && defaults > 0; defaults--)
-        {
-            var earlier = Apply(new SweepSpec(spec) { Defaults = defaults });
-            if (defaults == 1)
-            {
-                earlier.ClearDefaults(); // the field was added with version 2
-            }
-
-            yield return earlier;
-        }
     }
 
     /// <summary>

@@ -35,7 +35,7 @@ internal static class TrialDefaults
                     );
         }
 
-        return [.. representatives.Select(representative => Complete(spec, representative, _fields))];
+        return [.. representatives.Select(representative => Complete(representative, _fields))];
     }
 
     /// <summary>Sets the defaults that all trials of a sweep share, and removes fields whose value means the same as leaving them out.</summary>
@@ -70,10 +70,10 @@ internal static class TrialDefaults
         var complete = drawn.Clone();
         if (_deciding.Any(field => spec.Parameters.ContainsKey(field.Path)))
         {
-            // Fields that are the same in all trials got their values when the sweep was submitted, perhaps by an earlier release. Keep those values.
+            // Fields that are the same in all trials got their values when the sweep was submitted. Keep those values.
             var representatives = Representatives(spec);
             var open = _fields.Where(field => Values(representatives, field).Count > 1).ToList();
-            complete = Complete(spec, drawn, open);
+            complete = Complete(drawn, open);
             foreach (var field in open.Where(field => !field.HasMeaningIn(complete)))
             {
                 ParameterPath.Clear(complete, field.Path);
@@ -116,7 +116,7 @@ internal static class TrialDefaults
                 .Distinct(),
         ];
 
-    private static TrialSpec Complete(SweepSpec spec, TrialSpec trial, IReadOnlyList<SpecField> fields)
+    private static TrialSpec Complete(TrialSpec trial, IReadOnlyList<SpecField> fields)
     {
         var complete = trial.Clone();
         foreach (var field in fields.Where(field => field.Default?.OfTrial is not null))
@@ -124,7 +124,7 @@ internal static class TrialDefaults
             if (
                 ParameterPath.Get(complete, field.Path) is null
                 && field.HasMeaningIn(complete)
-                && field.Default!.For(spec).OfTrial?.Invoke(complete) is { } value
+                && field.Default!.OfTrial!(complete) is { } value
             )
             {
                 ParameterPath.Set(complete, field.Path, value);

@@ -84,7 +84,7 @@ public static class TrialFields
         )
         {
             MayChange = true,
-            Default = ByTask(1.0, paired: 0.1).Replacing(1.0, since: 2),
+            Default = ByTask(1.0, paired: 0.1),
             When = FieldConditions.ContrastiveTerm,
             OtherNames = ["temperature"],
         },
@@ -118,7 +118,7 @@ public static class TrialFields
             Default = new FieldDefault("8; with shards.negatives above 1: 1")
             {
                 OfTrial = trial => trial.Shards.Negatives > 1 ? 1 : 8,
-            }.Replacing(WhenAbsent(1), since: 3),
+            },
             When = FieldConditions.ContrastiveTerm,
         },
         new("feature_norm", new FieldRule.Truth(), "Scale features to length 1 before comparing them.")
@@ -141,7 +141,7 @@ public static class TrialFields
             "Let the discriminator also judge an image with another random latent, besides the query."
         )
         {
-            Default = ((FieldDefault)true).Replacing(false, since: 2),
+            Default = true,
             When = FieldConditions.ContrastiveTerm,
         },
         new(
@@ -156,7 +156,7 @@ public static class TrialFields
                     trial.Task == Tasks.Unpaired ? "content"
                     : PairedFields.IsPix2Pix(trial) ? "generator"
                     : "vae",
-            }.Replacing(ByTask("generator", unpaired: "content"), since: 2),
+            },
             When = FieldConditions.ImageEncoder,
         },
         new(

@@ -40,22 +40,6 @@ public sealed class SweepExtensionTests
     }
 
     [Fact]
-    public void A_sweep_of_an_earlier_release_is_extended_with_its_original_defaults()
-    {
-        var state = Ended();
-        var (stored, file) = (state.Spec!.Clone(), state.Spec.Clone());
-        stored.ClearDefaults();
-        file.Defaults = 2;
-        Assert.Contains(
-            "set defaults: 1 below spec in the sweep file",
-            SweepExtension.Extend(state with { Spec = stored }, file, moreTrials: 1).Refusal,
-            StringComparison.Ordinal
-        );
-        file.Defaults = 1;
-        Assert.Null(SweepExtension.Extend(state with { Spec = stored }, file, moreTrials: 1).Refusal);
-    }
-
-    [Fact]
     public void An_added_trial_comes_next_and_does_not_change_the_search()
     {
         var spec = Specs.Random(maxTrials: 6, maxConcurrent: 2);

@@ -101,36 +101,6 @@ public sealed class SweepDefaultsTests
         Assert.Equal((min, max), (elastic.Min, elastic.Max));
     }
 
-    /// <summary>
-    /// The field <c>defaults</c> selects a version of the default values. Sweeps of
-    /// earlier releases keep their version, and with it their metric and objective.
-    /// </summary>
-    [Theory]
-    [InlineData(1, "diversity", "maximize", false)]
-    [InlineData(2, "diversity", "maximize", true)]
-    [InlineData(3, "energy_distance", "minimize", true)]
-    public void The_metric_and_the_objective_are_those_of_the_defaults_that_were_asked_for(
-        int defaults,
-        string metric,
-        string goal,
-        bool extraCode
-    )
-    {
-        var complete = SweepDefaults.Apply(new SweepSpec { Name = "x", Defaults = defaults });
-        Assert.Equal((metric, goal, extraCode), (complete.Metric.Name, complete.Metric.Goal, complete.Trial.ExtraCode));
-        Assert.Equal(complete, SweepDefaults.Apply(complete));
-    }
-
-    /// <summary>If the same file is submitted again after an upgrade, it must be recognised as the same sweep.</summary>
-    [Fact]
-    public void The_specs_that_earlier_releases_stored_for_a_file_are_known()
-    {
-        var earlier = SweepDefaults.ApplyEarlier(new SweepSpec { Name = "x" }).ToList();
-        Assert.Equal([(true, 2), (false, 0)], earlier.Select(spec => (spec.HasDefaults, spec.Defaults)));
-        Assert.All(earlier, spec => Assert.Equal("diversity", spec.Metric.Name));
-        Assert.Empty(SweepDefaults.ApplyEarlier(new SweepSpec { Name = "x", Defaults = 2 }));
-    }
-
     [Fact]
     public void A_trial_has_a_fixed_size_by_default() =>
         Assert.Null(SweepDefaults.Apply(Specs.Valid()).Resources.Elastic);
