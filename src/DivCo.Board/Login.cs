@@ -42,16 +42,6 @@ public static class Login
         call.Items[_token] = HeaderOf(call.Request)
             ?? await SessionsOf(call).Find(call.Request.Cookies[CookieOf(call)]);
 
-    /// <summary>Deletes the cookie of releases up to 0.3.1, which contained the token itself.</summary>
-    internal static void DeleteOldCookie(HttpContext call)
-    {
-        var name = $"divco-{call.Request.Host.Port ?? 0}";
-        if (call.Request.Cookies[name]?.StartsWith("divco_", StringComparison.Ordinal) == true)
-        {
-            call.Response.Cookies.Delete(name);
-        }
-    }
-
     /// <summary>Returns whether the browser has a session cookie. The page then shows a logout button.</summary>
     internal static bool HasSession(HttpContext call) => call.Request.Cookies.ContainsKey(CookieOf(call));
 

@@ -115,7 +115,6 @@ public static class Routes
 
         try
         {
-            Login.DeleteOldCookie(call);
             await Login.Identify(call);
             return await next(context);
         }

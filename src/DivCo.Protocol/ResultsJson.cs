@@ -34,7 +34,7 @@ public static class ResultsJson
     }
 
     /// <summary>
-    /// Reads the output of <see cref="Write"/>, and of releases before 0.4. Numbers that <see cref="Write"/> replaced by null are absent.
+    /// Reads the output of <see cref="Write"/>. Numbers that <see cref="Write"/> replaced by null are absent.
     /// </summary>
     /// <exception cref="InvalidJsonException">The text isn't JSON, and doesn't contain the word null.</exception>
     /// <exception cref="InvalidDataException">The text isn't JSON, but contains the word null. Another parser reads such texts first.</exception>

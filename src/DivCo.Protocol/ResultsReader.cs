@@ -260,7 +260,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 }
             }
 
-            Rank(sweep);
             sweep.Id = id;
             sweep.Status.Results = Path.Combine(folder, id);
             if (sweep.Status.State is State.Running or State.Stopping or State.Queued)
@@ -281,32 +280,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
             )
         {
             throw new RpcException(new Status(StatusCode.DataLoss, $"{file.FullName} can't be read: {e.Message}"));
-        }
-    }
-
-    /// <summary>
-    /// Ranks trials by their values if a release before 0.4 wrote the file. Those files have no ranks, and pages sort trials by rank.
-    /// </summary>
-    private static void Rank(Sweep sweep)
-    {
-        if (sweep.Status.Trials.Any(trial => trial.HasRank))
-        {
-            return;
-        }
-
-        var sign = sweep.Spec?.Metric?.Goal == "maximize" ? -1 : 1;
-        var ranked = sweep
-            .Status.Trials.Where(trial =>
-                trial is { HasValue: true, Collapse: null }
-                && trial.State != State.Failed
-                && double.IsFinite(trial.Value)
-            )
-            .OrderBy(trial => trial.Id != sweep.Status.Best)
-            .ThenBy(trial => trial.State != State.Succeeded)
-            .ThenBy(trial => sign * trial.Value);
-        foreach (var (place, trial) in ranked.Index().ToList())
-        {
-            trial.Rank = place + 1;
         }
     }
 
@@ -469,19 +442,13 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
-    /// <summary>Reads numbers by name. NaN and infinities are null, or texts if a release before 0.4 wrote the file.</summary>
+    /// <summary>Reads numbers by name. NaN and infinities are null.</summary>
     private static Dictionary<string, double> ReadNumbers(JsonElement metrics) =>
         metrics
             .EnumerateObject()
             .ToDictionary(
                 metric => metric.Name,
-                metric =>
-                    metric.Value.ValueKind switch
-                    {
-                        JsonValueKind.Number => metric.Value.GetDouble(),
-                        JsonValueKind.Null => double.NaN,
-                        _ => double.Parse(metric.Value.GetString()!, System.Globalization.CultureInfo.InvariantCulture),
-                    }
+                metric => metric.Value.ValueKind == JsonValueKind.Null ? double.NaN : metric.Value.GetDouble()
             );
 
     private static IEnumerable<string> Ids(string folder) =>

@@ -72,10 +72,8 @@ public sealed class TrainingReplica : IDisposable
     /// <summary>The checkpoint of the current state. Null if the state wasn't loaded from a checkpoint, or was trained further.</summary>
     internal WrittenCheckpoint? Checkpoint => _loadedUpdates == Updates ? _loaded : null;
 
-    /// <summary>True if <see cref="Checkpoint"/> has evaluation metrics. Releases before 0.4 wrote them into the checkpoint's manifest.</summary>
-    internal bool IsEvaluated =>
-        Checkpoint is { } checkpoint
-        && (checkpoint.Evaluation is not null || checkpoint.Manifest.Metrics.Keys.Any(EvaluationMetrics.All.Contains));
+    /// <summary>True if <see cref="Checkpoint"/> has evaluation metrics. </summary>
+    internal bool IsEvaluated => Checkpoint?.Evaluation is not null;
 
     /// <summary>
     /// Returns the SHA-256 of the state's canonical bytes, in lower-case hexadecimal digits. The canonical bytes are the number of updates (8 bytes,

@@ -12,10 +12,6 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         var sweep = FakeSweep.UpdateSummary(FakeSweep.Create("tau", 12, running: 1));
-        foreach (var trial in sweep.Status.Trials)
-        {
-            trial.ClearRank(); // releases before 0.4 didn't write ranks
-        }
 
         Write("sweep.json", ResultsJson.Write(sweep));
         Write("trials/4/metrics.jsonl", """{"step":10,"metrics":{"loss_g":2,"diversity":0.5}}""");

@@ -130,10 +130,7 @@ internal static class SweepTables
                     .SelectMany(PlacesOf)
                     .Take(height / 3),
             ];
-            var best = trials
-                .OrderBy(trial => SortKey(trial, sweep))
-                .Take(Math.Max(3, height - around - places.Count))
-                .ToHashSet();
+            var best = trials.OrderBy(SortKey).Take(Math.Max(3, height - around - places.Count)).ToHashSet();
             shown = [.. trials.Where(best.Contains)];
         }
 
@@ -272,25 +269,8 @@ internal static class SweepTables
         where line.Text.Length > 0
         select $"{trial.Id}  {line.What, -10}  {line.Text}";
 
-    /// <summary>
-    /// Returns a sort key that puts the best trials first. The key is the trial's rank. Releases before 0.4 stored no ranks, so for their
-    /// results the key is the metric.
-    /// </summary>
-    private static double SortKey(Trial trial, Sweep sweep)
-    {
-        if (trial.HasRank || sweep.Status.Trials.Any(other => other.HasRank))
-        {
-            return trial.HasRank ? trial.Rank : double.PositiveInfinity;
-        }
-
-        if (trial.Id == sweep.Status.Best)
-        {
-            return double.NegativeInfinity;
-        }
-
-        var sign = sweep.Spec?.Metric?.Goal == "minimize" ? 1 : -1;
-        return trial.HasValue && double.IsFinite(trial.Value) ? sign * trial.Value : double.PositiveInfinity;
-    }
+    /// <summary>Returns a sort key that puts the best trials first, and those without a rank last.</summary>
+    private static int SortKey(Trial trial) => trial.HasRank ? trial.Rank : int.MaxValue;
 
     /// <summary>Writes a table. If there are no rows, writes <paramref name="none"/> instead.</summary>
     /// <param name="headings">Headings of the columns, the most important first. A narrow terminal hides the last columns.</param>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json;
-using DivCo.Training.Data;
 using DivCo.Training.Export;
 
 namespace DivCo.Cluster.Commands;
@@ -25,12 +24,7 @@ internal static class ExportCommand
         var checkpoint = OfflineCheckpoint.Open(parsed.GetValue(_checkpoint)!);
 
         var folder = OfflineCommand.NewFolder(parsed.GetValue(_directory)!);
-        var files = PyTorchExport.Write(
-            checkpoint.Config,
-            checkpoint.Snapshot,
-            folder,
-            checkpoint.ClassNames(Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable))
-        );
+        var files = PyTorchExport.Write(checkpoint.Config, checkpoint.Snapshot, folder, checkpoint.Manifest.ClassNames);
         Console.Out.WriteLine(
             parsed.GetValue(_output) == "json"
                 ? JsonSerializer.Serialize(

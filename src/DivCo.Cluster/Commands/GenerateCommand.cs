@@ -170,7 +170,7 @@ internal static class GenerateCommand
 
     /// <summary>
     /// Returns the data set that defines the conditions. Reads the images only if the checkpoint contains no class names, because the conditions are
-    /// images or an earlier release wrote the checkpoint.
+    /// images .
     /// </summary>
     private static Dataset Data(OfflineCheckpoint checkpoint, string split) =>
         checkpoint.Manifest.ClassNames is { } names

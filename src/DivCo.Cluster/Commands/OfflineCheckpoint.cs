@@ -38,9 +38,7 @@ internal sealed record OfflineCheckpoint(
         if (!File.Exists(file))
         {
             throw new OfflineException(
-                File.Exists(System.IO.Path.Combine(folder, CheckpointFolder.ManifestFile))
-                    ? $"{folder} has no {TrialName}: an earlier release wrote it; resume its trial with this release to get a checkpoint that can be used without the cluster"
-                    : $"{folder} is not a checkpoint: it has neither {TrialName} nor {CheckpointFolder.ManifestFile}; give a folder such as results/<sweep>/trials/0/checkpoints/step-000200-e1"
+                $"{folder} is not a checkpoint: it has no {TrialName}; give a folder such as results/<sweep>/trials/0/checkpoints/step-000200-e1"
             );
         }
 
@@ -109,27 +107,6 @@ internal sealed record OfflineCheckpoint(
         catch (DatasetException e)
         {
             throw new OfflineException(e.Message, e);
-        }
-    }
-
-    /// <summary>
-    /// Returns the names of the classes. If an earlier release wrote the checkpoint, the names come from the data set on this machine. Null if
-    /// the names can't be found, or if the model has no classes.
-    /// </summary>
-    public IReadOnlyList<string>? ClassNames(string? dataRoot)
-    {
-        try
-        {
-            return Manifest.ClassNames
-                ?? (
-                    Config.Task == "class_conditional"
-                        ? ((LabelledImages)OpenDataset(Split.Train, dataRoot)).ClassNames
-                        : null
-                );
-        }
-        catch (OfflineException)
-        {
-            return null;
         }
     }
 

@@ -95,7 +95,7 @@ internal static class Restoration
 
     private static FolderStore Open(ServerOptions options)
     {
-        RecordsFolder.Create(options.Data, options.Results, options.EarlierData);
+        RecordsFolder.Create(options.Data, options.Results);
         return new FolderStore(new FolderOptions { Path = options.Data });
     }
 

@@ -21,11 +21,6 @@ internal sealed record ServerOptions
     /// </summary>
     public required string Data { get; init; }
 
-    /// <summary>
-    /// Folders in which earlier releases kept the records that belong to <see cref="Results"/>. Empty if a user chose <see cref="Data"/>.
-    /// </summary>
-    public IReadOnlyList<string> EarlierData { get; init; } = [];
-
     /// <summary>The Redis server with the cluster's records. Null if the records are in the folder <see cref="Data"/>.</summary>
     public RedisSettings? Redis { get; init; }
 

@@ -36,13 +36,6 @@ internal static class ServerOptionsRules
             Name = settings.Name,
             Cluster = settings.Cluster + (simulation is null ? "" : $"-{Simulation.Name}"),
             Data = redis is null ? DataOf(configuration, own, results) : "",
-            EarlierData = settings.Data is null
-                ?
-                [
-                    own(Path.GetFullPath(Path.Combine(settings.Results, ".divco", "data"))),
-                    own(ServerSettings.UserData()),
-                ]
-                : [],
             Redis = redis,
             Results = results,
             Devices = devices,

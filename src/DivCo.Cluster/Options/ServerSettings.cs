@@ -160,10 +160,7 @@ internal sealed class ServerSettings
     ]
     public int? StopAfterStep { get; init; }
 
-    /// <summary>
-    /// Returns the user's folder for data that doesn't belong to a single results folder. Up to release 0.3.1, this folder also had the records of
-    /// <c>divco serve</c>.
-    /// </summary>
+    /// <summary>Returns the user's folder for data that doesn't belong to a single results folder.</summary>
     public static string UserData() =>
         Path.Combine(
             Environment.GetFolderPath(

@@ -33,7 +33,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     /// still belongs to its first submitter.
     /// </summary>
     /// <param name="caller">Name of the user who submits the sweep now. This name is returned if the folder has no results yet.</param>
-    /// <returns>Null if the results don't name a submitter. Either an earlier release wrote them, or the file is damaged.</returns>
+    /// <returns>Null if the results don't name a submitter, because the file is damaged.</returns>
     public static Task<string?> FindSubmitter(string folder, string? caller) =>
         FindInStatus(folder, "submitted_by", caller);
 

@@ -45,7 +45,7 @@ internal static class Server
         var warnings = options.Redis is { } redis ? await RedisCheck.Run(redis, cancellation) : [];
         if (options.Redis is null)
         {
-            warnings = [.. warnings, .. RecordsFolder.Create(options.Data, options.Results, options.EarlierData)];
+            RecordsFolder.Create(options.Data, options.Results);
         }
 
         await using var records = options.Redis is null

@@ -39,7 +39,7 @@ internal sealed class SweepService(
                 : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        if (!await Submit(known))
+        if (!await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team))
         {
             var file = Path.Combine(options.GetSweepFolder(id), SpecFile.Name);
             var isDeleted = await GetCoordinator(id).Get(withTrials: false) is null && !File.Exists(file);
@@ -56,9 +56,6 @@ internal sealed class SweepService(
 
         SavePlaces(id, spec);
         return await Get(id);
-
-        Task<bool> Submit(SweepSpec complete) =>
-            GetCoordinator(id).Submit(complete, Traces.Current, caller.Name, request.Fresh, caller.Team);
     }
 
     public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context) =>
@@ -213,7 +210,7 @@ internal sealed class SweepService(
                 : throw new RpcException(
                     new Grpc.Core.Status(
                         StatusCode.NotFound,
-                        $"{request.Id} has no {DecisionFile.Name}: it was run by an earlier release, which did not record decisions"
+                        $"{request.Id} has no {DecisionFile.Name} in its results folder"
                     )
                 )
         );

@@ -40,7 +40,7 @@ internal sealed record MembershipRow(
     int ChangedIn
 )
 {
-    /// <summary>The machine that the silo runs on. Null in records of earlier releases.</summary>
+    /// <summary>The machine that the silo runs on.  Null if it's unknown.</summary>
     public Machine? Machine { get; init; }
 
     [JsonIgnore]

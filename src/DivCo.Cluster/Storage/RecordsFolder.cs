@@ -69,13 +69,8 @@ internal static class RecordsFolder
         );
     }
 
-    /// <summary>
-    /// Creates the folder if it doesn't exist, with copies of the records that earlier releases wrote. If several servers start at once, only one of
-    /// them creates the folder.
-    /// </summary>
-    /// <param name="earlier">Data folders in which earlier releases may have kept records of these results.</param>
-    /// <returns>Messages for the user.</returns>
-    public static IReadOnlyList<string> Create(string folder, string results, IEnumerable<string> earlier)
+    /// <summary>Creates the folder if it doesn't exist. If it isn't the usual one, leaves a note in the results folder.</summary>
+    public static void Create(string folder, string results)
     {
         var usual = RecordsLocation.DefaultFolder(results);
         if (
@@ -87,35 +82,7 @@ internal static class RecordsFolder
             new RecordsLocation(folder, Environment.MachineName, results).WriteMarker(results);
         }
 
-        if (Directory.Exists(folder))
-        {
-            return [];
-        }
-
-        var unfinished = $"{folder}.{Guid.NewGuid():N}.new";
-        try
-        {
-            Directory.CreateDirectory(unfinished, Owner);
-            var copied = RecordMigration.Copy(earlier, results, unfinished);
-            Directory.Move(unfinished, folder);
-            return
-            [
-                .. copied.Select(place =>
-                    $"copied {place.Value} {(place.Value == 1 ? "sweep" : "sweeps")} of an earlier release from {place.Key} to {folder}; the originals were kept"
-                ),
-            ];
-        }
-        catch (IOException) when (Directory.Exists(folder))
-        {
-            return []; // Another server was first.
-        }
-        finally
-        {
-            if (Directory.Exists(unfinished))
-            {
-                Directory.Delete(unfinished, recursive: true);
-            }
-        }
+        Directory.CreateDirectory(folder, Owner);
     }
 
     /// <summary>

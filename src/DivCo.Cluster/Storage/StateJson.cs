@@ -8,8 +8,7 @@ namespace DivCo.Cluster.Storage;
 
 /// <summary>
 /// JSON options of all stored state. Names are in snake_case, enums are stored by name, NaN is allowed, and unknown members are skipped. Protobuf
-/// messages are stored in protobuf's own JSON. Later releases can read the state that this release wrote, as long as they only add members and never
-/// rename or remove any.
+/// messages are stored in protobuf's own JSON.
 /// </summary>
 internal static class StateJson
 {

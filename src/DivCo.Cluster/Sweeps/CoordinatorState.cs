@@ -19,7 +19,7 @@ public sealed record CoordinatorState
     [Id(1)]
     public DateTimeOffset SubmittedAt { get; init; }
 
-    /// <summary>Name of the user who submitted the sweep. Null if an earlier release of DivCo accepted the sweep.</summary>
+    /// <summary>Name of the user who submitted the sweep. Null if it's unknown, because records were lost.</summary>
     [Id(310)]
     public string? SubmittedBy { get; init; }
 
@@ -81,7 +81,7 @@ public sealed record CoordinatorState
     [Id(241)]
     public DateTimeOffset DecidedAt { get; init; }
 
-    /// <summary>When the sweep started or last resumed. Null if the sweep isn't running, or if an earlier release of DivCo started it.</summary>
+    /// <summary>When the sweep started or last resumed. Null if the sweep isn't running.</summary>
     [Id(242)]
     public DateTimeOffset? RunsSince { get; init; }
 
@@ -258,7 +258,7 @@ public sealed record TrialRecord
 
     /// <summary>
     /// Time that the trial has spent waiting, training and so on. Null if the trial
-    /// hasn't reported yet, or if it ended before DivCo recorded these times.
+    /// hasn't reported yet.
     /// </summary>
     [Id(360)]
     public TrialTimes? Times { get; init; }

@@ -41,12 +41,12 @@ internal sealed class SweepRecord(
     /// <summary>
     /// Loads the stored state. If the sweep is running, also writes a batch without changes. After that,
     /// new revisions are higher than all earlier ones, and the silo that coordinated the sweep before
-    /// can't write any more. Records of the first release have no journal; the next change creates one.
+    /// can't write any more.
     /// </summary>
     public async Task Open()
     {
         var state = head.State;
-        List<TrialRecord> trials = [.. state.Trials];
+        List<TrialRecord> trials = [];
         for (var page = 0; page < state.Pages.Count; page++)
         {
             await foreach (var batch in journal.Read(PageName(page), state.Pages[page] - 1))
@@ -202,7 +202,7 @@ internal sealed class SweepRecord(
             return;
         }
 
-        // 0 means that the page isn't stored yet. Records of the first release have no pages at all, because their head contains the trials.
+        // 0 means that the page isn't stored yet.
         var count = (State.Trials.Count + PageSize - 1) / PageSize;
         var pages = Enumerable
             .Range(0, count)
@@ -282,9 +282,9 @@ internal sealed class SweepRecord(
 /// <summary>One change of a sweep, as the journal stores it.</summary>
 /// <param name="Head">The state without its trials. Also without the spec, if the spec didn't change.</param>
 /// <param name="Trials">The trials that changed.</param>
-/// <param name="Events">The lines of decisions.jsonl for this change. Null in batches of earlier releases.</param>
+/// <param name="Events">The lines of decisions.jsonl for this change. </param>
 internal sealed record SweepChangeBatch(
     CoordinatorState Head,
     IReadOnlyList<TrialRecord> Trials,
-    IReadOnlyList<SweepEvent>? Events = null
+    IReadOnlyList<SweepEvent> Events
 );

@@ -55,7 +55,7 @@ internal sealed class SweepResults(string id, ServerOptions options)
         if (!File.Exists(Decisions))
         {
             throw new InvalidDataException(
-                $"it has no {DecisionFile.Name}, because an earlier release ran it; to continue it, submit its {SpecFile.Name} with --id {id}"
+                $"it has no {DecisionFile.Name}; to continue it, submit its {SpecFile.Name} with --id {id}"
             );
         }
 

@@ -219,7 +219,7 @@ internal static class TrialScores
     }
 
     /// <summary>
-    /// Returns a trial's latest values. Null if it has none. Records of the first release have these values only in their checkpoints.
+    /// Returns a trial's latest values. Null if it has none.  A metric that its last checkpoint lacks is NaN.
     /// </summary>
     public static StepValues? GetLatestValues(TrialRecord trial, IReadOnlyList<Metric> metrics)
     {

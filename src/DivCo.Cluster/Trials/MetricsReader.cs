@@ -113,7 +113,7 @@ internal sealed record MetricsLine(string Trial, int Step, uint Epoch, IReadOnly
         DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
     };
 
-    /// <summary>When the line was written. Null for lines of releases before 0.2.</summary>
+    /// <summary>When the line was written. </summary>
     public DateTimeOffset? At { get; init; }
 
     public string Write() => JsonSerializer.Serialize(this, _json);

@@ -29,7 +29,7 @@ internal static class TrialLifecycle
     /// sweep or of the trial was lost and created again, and the trial starts from the checkpoints on disk.
     /// </summary>
     public static bool IsOfThisRecord(TrialState state, TrialOrder order) =>
-        state.Order is { } known && (known.SubmittedAt == order.SubmittedAt || known.SubmittedAt == default);
+        state.Order is { } known && known.SubmittedAt == order.SubmittedAt;
 
     /// <summary>
     /// Applies the coordinator's instructions: a new run, a stop, or a changed

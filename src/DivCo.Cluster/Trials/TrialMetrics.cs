@@ -22,7 +22,7 @@ internal sealed class TrialMetrics
 
     public Dictionary<string, double> Latest => _latest.Values;
 
-    /// <summary>Time of the last report. Null if there is none, or if a release before 0.2 wrote it.</summary>
+    /// <summary>Time of the last report. Null if there is none.</summary>
     public DateTimeOffset? ReportedAt => _latest.At;
 
     /// <summary>

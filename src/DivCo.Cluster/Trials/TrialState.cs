@@ -62,7 +62,7 @@ public sealed record TrialState
     [Id(321)]
     public CheckpointEntry? Start { get; init; }
 
-    /// <summary>Time that the trial had spent in each state when this record was written. Null in records of earlier releases.</summary>
+    /// <summary>Time that the trial had spent in each state when this record was written.  Null until the record is first written.</summary>
     [Id(360)]
     public TrialTimes? Times { get; init; }
 

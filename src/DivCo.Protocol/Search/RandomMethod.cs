@@ -8,7 +8,6 @@ namespace DivCo.Protocol.Search;
 /// <summary>
 /// Draws each parameter independently. A draw depends only on seed, trial and parameter, so adding a parameter doesn't change the others.
 /// </summary>
-/// <remarks>The distributions of the first release still draw the same bits, so that old sweeps can be repeated.</remarks>
 internal sealed class RandomMethod : ISearchMethod
 {
     public Proposal Next(SearchSpace space, SearchResults results, Draws draws)

@@ -10,7 +10,7 @@ namespace DivCo.Training.Checkpoints;
 /// <param name="ManifestSha256">SHA-256 of the evaluated checkpoint's manifest.</param>
 /// <param name="Metrics">Values by metric name.</param>
 /// <param name="LeftOut">Metrics that couldn't be computed, each with the reason.</param>
-/// <param name="TestSha256">SHA-256 of the test images. Null if there were none, or if a release before 0.4 evaluated the checkpoint.</param>
+/// <param name="TestSha256">SHA-256 of the test images. Null if there were none.</param>
 public sealed record CheckpointEvaluation(
     string ManifestSha256,
     IReadOnlyDictionary<string, double> Metrics,
@@ -55,8 +55,7 @@ public sealed record CheckpointEvaluation(
 }
 
 /// <summary>
-/// JSON converter that writes NaN and infinities as null, which other tools read as missing. It reads null as NaN. It also reads the
-/// strings "NaN" and "Infinity", which releases before 0.4 wrote.
+/// JSON converter that writes NaN and infinities as null, which other tools read as missing. It reads null as NaN.
 /// </summary>
 public sealed class NonFiniteAsNullConverter : JsonConverter<double>
 {
@@ -65,18 +64,7 @@ public sealed class NonFiniteAsNullConverter : JsonConverter<double>
 
     /// <inheritdoc/>
     public override double Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-        reader.TokenType switch
-        {
-            JsonTokenType.Null => double.NaN,
-            JsonTokenType.String => reader.GetString() switch
-            {
-                "NaN" => double.NaN,
-                "Infinity" => double.PositiveInfinity,
-                "-Infinity" => double.NegativeInfinity,
-                var other => throw new JsonException($"expected a number, found '{other}'"),
-            },
-            _ => reader.GetDouble(),
-        };
+        reader.TokenType == JsonTokenType.Null ? double.NaN : reader.GetDouble();
 
     /// <inheritdoc/>
     public override void Write(Utf8JsonWriter writer, double value, JsonSerializerOptions options)

@@ -32,16 +32,16 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// <param name="ContentSha256">
 /// SHA-256 of this manifest's JSON with this member empty, so that changes to other members, such as metrics, are detected.
 /// </param>
-/// <param name="DatasetSha256">SHA-256 of the training data. Absent in checkpoints of early releases.</param>
-/// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes, and in checkpoints of early releases.</param>
+/// <param name="DatasetSha256">SHA-256 of the training data. </param>
+/// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes.</param>
 /// <param name="Arithmetic">
-/// Version of the arithmetic that computed the weights: see <see cref="CurrentArithmetic"/>. If absent, the version is 1, as in release 0.1.
+/// Version of the arithmetic that computed the weights: see <see cref="CurrentArithmetic"/>.
 /// </param>
 /// <param name="Inexact">
 /// True if the trial resumed from a checkpoint with different arithmetic, so training from the start wouldn't give the same bits.
 /// </param>
 /// <param name="LoadSize">
-/// Height and width to which the images of an image folder were resized. Absent for other data sets, and in checkpoints of releases before 0.4.
+/// Height and width to which the images of an image folder were resized. Absent for other data sets.
 /// </param>
 /// <param name="Crop">True if only the centre square of each image was used. Absent if <paramref name="LoadSize"/> is absent.</param>
 public sealed record CheckpointManifest(
@@ -66,17 +66,14 @@ public sealed record CheckpointManifest(
 )
 {
     /// <summary>
-    /// Version of the arithmetic. It increases with each release that computes different bits for the same trial. Version 2 computes Adam in a single
-    /// kernel, and the KL divergence as a mean over the batch. Version 3 computes convolutions with oneDNN on every machine, and splits them into the
-    /// same blocks.
+    /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
     /// </summary>
     public const int CurrentArithmetic = 3;
 
     internal const int CurrentFormatVersion = 1;
 
     /// <summary>
-    /// Settings with which the images of an image folder were resized and cropped. Null for other data sets, and for checkpoints of releases before
-    /// 0.4.
+    /// Settings with which the images of an image folder were resized and cropped. Null for other data sets.
     /// </summary>
     [JsonIgnore]
     public ImagePreparation? Preparation =>
@@ -84,23 +81,12 @@ public sealed record CheckpointManifest(
 
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]
-    public bool HasCurrentArithmetic => (Arithmetic ?? 1) == CurrentArithmetic;
+    public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;
 
     private static readonly JsonSerializerOptions Json = new(JsonSerializerOptions.Strict)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new NonFiniteAsNullConverter() },
-        WriteIndented = true,
-        NewLine = "\n",
-    };
-
-    /// <summary>
-    /// JSON options of releases before 0.4, which wrote NaN and infinities as strings. Needed to verify the manifests of those releases.
-    /// </summary>
-    private static readonly JsonSerializerOptions EarlierJson = new(JsonSerializerOptions.Strict)
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
         WriteIndented = true,
         NewLine = "\n",
     };
@@ -116,17 +102,18 @@ public sealed record CheckpointManifest(
         );
 
     /// <summary>Returns the manifest with <see cref="ContentSha256"/> filled in.</summary>
-    internal CheckpointManifest WithContentHash() => this with { ContentSha256 = HashOfContent(Json) };
+    internal CheckpointManifest WithContentHash() =>
+        this with
+        {
+            ContentSha256 = Convert.ToHexStringLower(SHA256.HashData((this with { ContentSha256 = "" }).Encode())),
+        };
 
     /// <summary>
     /// Encodes the manifest in its only valid form: indented JSON in UTF-8, members in the order of the record's parameters, with a final line feed.
     /// </summary>
-    internal byte[] Encode() => Encode(Json);
+    internal byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, Json), (byte)'\n'];
 
-    /// <summary>Encodes the manifest as releases before 0.4 did.</summary>
-    internal byte[] EncodeOldFormat() => (this with { ContentSha256 = HashOfContent(EarlierJson) }).Encode(EarlierJson);
-
-    /// <summary>Decodes a manifest. Accepts only the exact output of <see cref="Encode()"/>, or that of releases before 0.4.</summary>
+    /// <summary>Decodes a manifest. Accepts only the exact output of <see cref="Encode()"/>.</summary>
     /// <exception cref="InvalidDataException">The manifest is invalid. The message says why.</exception>
     internal static CheckpointManifest Decode(ReadOnlySpan<byte> bytes)
     {
@@ -136,10 +123,7 @@ public sealed record CheckpointManifest(
             CheckVersion(JsonSerializer.Deserialize<JsonElement>(bytes));
             manifest = JsonSerializer.Deserialize<CheckpointManifest>(bytes, Json)
                 ?? throw new InvalidDataException("manifest is null");
-            if (
-                !bytes.SequenceEqual(manifest.WithContentHash().Encode())
-                && !bytes.SequenceEqual(manifest.EncodeOldFormat())
-            )
+            if (!bytes.SequenceEqual(manifest.WithContentHash().Encode()))
             {
                 throw new InvalidDataException(
                     "manifest was changed: its content_sha256 or its layout doesn't match its content"
@@ -172,12 +156,6 @@ public sealed record CheckpointManifest(
             );
         }
     }
-
-    private byte[] Encode(JsonSerializerOptions json) =>
-        [.. JsonSerializer.SerializeToUtf8Bytes(this, json), (byte)'\n'];
-
-    private string HashOfContent(JsonSerializerOptions json) =>
-        Convert.ToHexStringLower(SHA256.HashData((this with { ContentSha256 = "" }).Encode(json)));
 }
 
 /// <summary>A checkpoint that has been flushed to disk.</summary>

@@ -36,7 +36,7 @@ public sealed class ResultsReaderTests : IDisposable
         );
         Write(
             "trials/0/metrics.jsonl",
-            """{"trial":"photos-1/0","step":10,"epoch":1,"metrics":{"loss_g":2,"loss_d":"NaN"},"at":"2026-01-02T03:04:05Z"}"""
+            """{"trial":"photos-1/0","step":10,"epoch":1,"metrics":{"loss_g":2,"loss_d":null},"at":"2026-01-02T03:04:05Z"}"""
                 + "\n{\"trial\":"
         );
         Write("trials/0/samples/step-000020.png", "");

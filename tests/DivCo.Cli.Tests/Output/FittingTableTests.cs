@@ -51,7 +51,7 @@ public sealed class FittingTableTests
         sweep.Status.Best = sweep.Status.Trials[50].Id;
         foreach (var (trial, i) in sweep.Status.Trials.Select((trial, i) => (trial, i)))
         {
-            (trial.Value, trial.Sample) = (i == 50 ? 99 : i, $"/results/{i}.png");
+            (trial.Rank, trial.Sample) = (i == 50 ? 1 : 61 - i, $"/results/{i}.png");
         }
 
         var (person, file) = (new StringWriter(), new StringWriter());

@@ -162,7 +162,6 @@ public sealed class AccessRulesTests
         Assert.DoesNotContain(errors, error => error.Contains(token, StringComparison.Ordinal));
     }
 
-    /// <summary>Lines written by releases before 0.4 have no team.</summary>
     [Theory]
     [InlineData("", null)]
     [InlineData(" until=2027-01-31T00:00:00Z", null)]

@@ -89,56 +89,6 @@ public sealed class SweepRecordTests : IDisposable
         Assert.Equal("theirs\n", await File.ReadAllTextAsync(file, TestContext.Current.CancellationToken));
     }
 
-    /// <summary>The first release stored a sweep and all its trials in a single record. Today, trials are stored separately.</summary>
-    [Fact]
-    public async Task A_record_of_the_first_release_goes_on()
-    {
-        var old = SweepPlan.Next(
-            SweepPlan.Create(Specs.Random(maxTrials: 4, maxConcurrent: 4), DateTimeOffset.UnixEpoch)
-        );
-        var head = new StoredHead(_store, "s");
-        head.State = old;
-        await head.WriteStateAsync();
-        var record = await Open(new FolderJournal(_store));
-        Assert.Equal(4, record.State.Trials.Count);
-        await record.Write(SweepPlan.StopTrial(record.State, 2));
-        record = await Open(new FolderJournal(_store));
-        Assert.Equal([false, false, true, false], record.State.Trials.Select(trial => trial.Stop));
-        Assert.Equal(old.Spec, record.State.Spec);
-    }
-
-    /// <summary>Real records of release 0.1.0: a sweep that ended, one that was stopped, and one whose servers were killed.</summary>
-    [Theory]
-    [InlineData("ended", SweepPhase.Succeeded, 2)]
-    [InlineData("stopped", SweepPhase.Stopped, 1)]
-    [InlineData("interrupted", SweepPhase.Running, 1)]
-    public async Task Sweeps_of_release_0_1_0_go_on(string id, SweepPhase phase, int trials)
-    {
-        using var tar = System.Diagnostics.Process.Start(
-            "tar",
-            ["-xJf", Path.Combine(AppContext.BaseDirectory, "0.1.0.tar.xz"), "-C", _folder.Path]
-        );
-        await tar.WaitForExitAsync(TestContext.Current.CancellationToken);
-        var store = new FolderStore(new FolderOptions { Path = Path.Combine(_folder.Path, "data") });
-        var record = await Open(new FolderJournal(store), store, id);
-        Assert.Equal((phase, trials), (record.State.Phase, record.State.Trials.Count));
-        Assert.All(record.State.Trials.Where(trial => trial.Checkpoints.Count > 0), trial =>
-            Assert.NotNull(CheckpointLedger.GetMetricValue(trial, record.State.Spec!))
-        );
-        var before = record.State;
-        await record.Write(SweepPlan.Next(SweepExtension.Extend(before, spec: null, moreTrials: 3).State!));
-        record = await Open(new FolderJournal(store), store, id);
-        Assert.Equal(
-            (SweepPhase.Running, before.Spec!.Limits.MaxTrials + 3),
-            (record.State.Phase, record.State.Spec!.Limits.MaxTrials)
-        );
-        Assert.Single(record.State.Live());
-        Assert.Equal(
-            before.Trials.Select(trial => (trial.Phase, trial.Run)),
-            record.State.Trials.Take(trials).Select(trial => (trial.Phase, trial.Run))
-        );
-    }
-
     public void Dispose() => _folder.Dispose();
 
     /// <summary>

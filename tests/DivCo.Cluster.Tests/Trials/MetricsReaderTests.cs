@@ -59,20 +59,6 @@ public sealed class MetricsReaderTests : IDisposable
         Assert.Equal("10", await Read(reader));
     }
 
-    [Fact]
-    public async Task What_earlier_releases_wrote_has_no_time()
-    {
-        await File.WriteAllTextAsync(
-            Path,
-            """{"trial":"t/0","step":4,"epoch":1,"metrics":{"loss_d":0.5}}""" + "\n",
-            TestContext.Current.CancellationToken
-        );
-        await foreach (var line in new MetricsReader(Path, afterStep: 0).Read(TestContext.Current.CancellationToken))
-        {
-            Assert.Equal((4, 0.5, null), (line.Step, line.Metrics["loss_d"], line.At));
-        }
-    }
-
     public void Dispose() => _folder.Dispose();
 
     private static async Task Append(MetricsFile file, params int[] steps)

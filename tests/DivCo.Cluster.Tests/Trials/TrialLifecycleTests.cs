@@ -317,7 +317,6 @@ public sealed class TrialLifecycleTests
         );
         Assert.True(TrialLifecycle.IsOfThisRecord(state, Order(run: 2)));
         var later = Order(run: 1) with { SubmittedAt = DateTimeOffset.UnixEpoch };
-        Assert.True(TrialLifecycle.IsOfThisRecord(state, later)); // earlier releases didn't record when a sweep was submitted
         Assert.False(
             TrialLifecycle.IsOfThisRecord(
                 state with

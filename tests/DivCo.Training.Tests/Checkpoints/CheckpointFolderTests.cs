@@ -72,10 +72,6 @@ public sealed class CheckpointFolderTests : IDisposable
         );
     }
 
-    /// <summary>
-    /// Checkpoints of earlier releases contain neither the trial nor the hash of its
-    /// data. Without that hash, the manifest must not mention the data set at all.
-    /// </summary>
     [Fact]
     public void A_checkpoint_without_its_trial_and_data_is_still_read()
     {
