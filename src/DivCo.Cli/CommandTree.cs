@@ -270,14 +270,6 @@ internal static class CommandTree
                 Arguments.Results,
                 Arguments.ServerPath,
             }.WithAction(invoke, PlanCommand.RunAsync),
-            new Command(
-                "import",
-                "Convert a W&B sweep, Katib experiment or Determined experiment to a sweep file. Lines without a counterpart become comments."
-            )
-            {
-                Arguments.Foreign,
-                Arguments.Names,
-            }.WithAction(invoke, ImportCommand.RunAsync),
             new Command("explain", "Explain a field of a sweep file: its purpose, allowed values and default.")
             {
                 Arguments.Field,

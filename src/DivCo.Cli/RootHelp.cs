@@ -17,7 +17,7 @@ internal static class RootHelp
         ),
         ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["export", "checkpoints", "samples"]),
-        ("Write sweep files", ["explain", "plan", "import", "schema"]),
+        ("Write sweep files", ["explain", "plan", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs", "restore"]),
         ("This machine", ["verify", "completion"]),
     ];

@@ -49,31 +49,6 @@ internal static class Arguments
     };
 
     public static readonly Argument<string> File = new("file") { Description = "Sweep file (YAML)" };
-    public static readonly Argument<string> Foreign = new("file")
-    {
-        Description = "Sweep file of the other tool (YAML)",
-    };
-    public static readonly Option<string[]> Names = new("--map")
-    {
-        Description = "Trial field for a name of the other tool, such as g_rate=optimizer.lr; can be repeated",
-        HelpName = "name=path",
-        Validators =
-        {
-            result =>
-            {
-                foreach (
-                    var token in result.Tokens.Where(token =>
-                        token.Value.Split('=') is not [{ Length: > 0 }, var path] || ParameterPath.Find(path) is null
-                    )
-                )
-                {
-                    result.AddError(
-                        $"--map {token.Value}: must be name=path, where path is a trial field; 'divco explain trial' lists them"
-                    );
-                }
-            },
-        },
-    };
 
     public static readonly Argument<string?> Field = Optional(
         "field",

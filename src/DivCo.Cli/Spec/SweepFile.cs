@@ -87,16 +87,6 @@ internal sealed record SweepFile(
             return new(path, spec, errors, []);
         }
 
-        if (ImportedFile.DetectFormat(tree) is { } tool)
-        {
-            return new(
-                path,
-                spec,
-                [new(new Place(1, 1), "", $"this is {tool}; convert it to a sweep file with 'divco import {path}'")],
-                []
-            );
-        }
-
         var reader = new SpecReader(errors);
         ReadEnvelope(tree, spec, reader);
         var ambiguous = local ? DatasetPaths.Resolve(spec, path) : [];
