@@ -76,7 +76,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
 
             foreach (var (node, sum) in own)
             {
-                var part = sum is null ? null : CreatePart(sum, chunk, owner);
+                var part = sum is null ? null : Payload.Lend(sum, _layout.RangeOf(chunk), _loan);
                 if (owner == mine)
                 {
                     _ownChunks[chunk].Put(node, part);
@@ -126,25 +126,6 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         }
     }
 
-    /// <summary>
-    /// Returns a part of this rank's sum for the owner of the chunk: a copy in
-    /// shared memory if the owner can read it there, otherwise the buffer itself.
-    /// </summary>
-    private Payload CreatePart(T[] sum, int chunk, int owner)
-    {
-        var range = _layout.RangeOf(chunk);
-        if (
-            owner == channel.Rank
-            || channel.RentShared(owner, _layout.LengthOf(chunk) * Element.SizeOf<T>()) is not { } copy
-        )
-        {
-            return Payload.Lend(sum, range, _loan);
-        }
-
-        sum.AsSpan(range).CopyTo(copy.As<T>());
-        return copy;
-    }
-
     private ReductionTree<Payload> TreeOf(int chunk)
     {
         if (!_ownChunks.TryGetValue(chunk, out var tree))
@@ -163,7 +144,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         var sum =
             left.IsWritable ? left
             : right.IsWritable ? right
-            : channel.RentSum(left.Length);
+            : Payload.Rent(left.Length);
         TensorPrimitives.Add<T>(left.As<T>(), right.As<T>(), sum.As<T>());
         ThrowIfRevoked(left);
         ThrowIfRevoked(right);
@@ -191,7 +172,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
             return sum;
         }
 
-        var own = channel.RentSum(sum.Length);
+        var own = Payload.Rent(sum.Length);
         sum.Bytes.CopyTo(own.Bytes);
         ThrowIfRevoked(sum);
         sum.Release();

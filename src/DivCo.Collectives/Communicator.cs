@@ -16,7 +16,6 @@ public sealed partial class Communicator : IDisposable
 
     private readonly Mailbox _mailbox;
     private readonly IPeerLink?[] _links;
-    private readonly MappedMemory? _memory;
     private readonly ExchangeTimeouts _timeouts;
     private readonly PeerChannel _channel;
     private readonly KeyValuePair<string, object?>[] _linkTags;
@@ -27,22 +26,14 @@ public sealed partial class Communicator : IDisposable
     private string _failure = "";
     private bool _disposed;
 
-    /// <param name="memory">Shared memory that peers on the same host may read. Null if there is none.</param>
     /// <param name="kill">Fault injection for tests: the moment at which this process kills itself.</param>
-    internal Communicator(
-        Mailbox mailbox,
-        IPeerLink?[] links,
-        ExchangeTimeouts timeouts,
-        MappedMemory? memory,
-        ScriptedKill? kill = null
-    )
+    internal Communicator(Mailbox mailbox, IPeerLink?[] links, ExchangeTimeouts timeouts, ScriptedKill? kill = null)
     {
-        _memory = memory;
         _mailbox = mailbox;
         _links = links;
         _timeouts = timeouts;
         IsOneProcess = Array.TrueForAll(links, link => link is null or LocalPeerLink);
-        _channel = new PeerChannel(mailbox, links, memory) { Kill = kill };
+        _channel = new PeerChannel(mailbox, links) { Kill = kill };
         _linkTags = Array.ConvertAll(links, link => ExchangeTelemetry.CreateLinkTag(link?.Name ?? ""));
     }
 
@@ -51,9 +42,6 @@ public sealed partial class Communicator : IDisposable
 
     /// <summary>The id of this rank's device.</summary>
     public string Device => _channel.Device;
-
-    /// <summary>Number of peers that have announced that they read this rank's shared memory.</summary>
-    internal int ReadersOfMemory => _channel.ReadersOfMemory;
 
     /// <summary>Number of ranks.</summary>
     public int Size => Quorum.Size;
@@ -189,7 +177,6 @@ public sealed partial class Communicator : IDisposable
             link?.Dispose();
         }
 
-        _memory?.CloseFile();
         _mailbox.Dispose();
     }
 

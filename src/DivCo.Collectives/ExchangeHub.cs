@@ -30,9 +30,6 @@ public sealed class ExchangeHub
     /// <summary>The key that this process sends to peers. Null if peers don't require a key.</summary>
     public ExchangeKey? Key { get; init; }
 
-    /// <summary>The fastest transport that may be used between processes.</summary>
-    public ExchangeTransport Transport { get; init; } = ExchangeTransport.Shm;
-
     /// <summary>Fault injection for tests; null in production.</summary>
     public ScriptedKill? Kill { get; init; }
 
@@ -109,13 +106,6 @@ public sealed class ExchangeHub
         }
 
         joined.SetResult();
-        var memory =
-            Transport == ExchangeTransport.Shm
-            && quorum.Addresses.Any(address =>
-                address != quorum.Addresses[rank] && LocalSocket.For(address) is not null
-            )
-                ? MappedMemory.Create()
-                : null;
         var links = new IPeerLink?[quorum.Size];
         for (var peer = 0; peer < links.Length; peer++)
         {
@@ -124,17 +114,11 @@ public sealed class ExchangeHub
                 links[peer] =
                     quorum.Addresses[peer] == quorum.Addresses[rank]
                         ? new LocalPeerLink(quorum, rank, mailboxes[peer])
-                        : new GrpcPeerLink(
-                            mailboxes[rank],
-                            peer,
-                            timeouts,
-                            new PeerDialer(Tls, Key, Transport),
-                            LocalSocket.For(quorum.Addresses[peer]) is null ? null : memory
-                        );
+                        : new GrpcPeerLink(mailboxes[rank], peer, timeouts, new PeerDialer(Tls, Key));
             }
         }
 
-        return new Communicator(mailboxes[rank], links, timeouts, memory, Kill);
+        return new Communicator(mailboxes[rank], links, timeouts, Kill);
     }
 
     /// <summary>
@@ -184,15 +168,7 @@ public sealed class ExchangeHub
         ArgumentNullException.ThrowIfNull(address);
         ArgumentNullException.ThrowIfNull(timeouts);
         timeouts.Validate();
-        var fetch = new StateFetch(
-            trialId,
-            epoch,
-            source,
-            address,
-            timeouts,
-            new PeerDialer(Tls, Key, Transport),
-            abort
-        );
+        var fetch = new StateFetch(trialId, epoch, source, address, timeouts, new PeerDialer(Tls, Key), abort);
         return _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId)).Reading is { } here
             ? fetch.Read(here)
             : fetch.Connect();

@@ -35,19 +35,14 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
             .SetTag("divco.exchange.peer", quorum.Members[from])
             .SetTag("divco.epoch", quorum.Epoch);
 
-        // 2. Send the response headers. The peer waits for them before it sends further messages.
-        var memory =
-            hub.Transport == ExchangeTransport.Shm && hello.Memory is var (process, file, nonce) && process > 0
-                ? MappedMemory.Open(process, file, nonce)
-                : null;
-        await call.WriteResponseHeadersAsync(memory is null ? [] : new Metadata { { ExchangeCall.ReadsMemory, "1" } });
+        await call.WriteResponseHeadersAsync([]);
         mailbox.Post(from, hello);
 
         // 3. Deliver messages until the peer leaves, its stream breaks, or the receiving rank leaves.
         using var either = CancellationTokenSource.CreateLinkedTokenSource(call.CancellationToken, mailbox.Closed);
         try
         {
-            await DeliverAsync(messages, mailbox, from, memory, either.Token);
+            await DeliverAsync(messages, mailbox, from, either.Token);
         }
         catch (OperationCanceledException) when (mailbox.Closed.IsCancellationRequested) { }
         catch (Exception exception)
@@ -94,7 +89,6 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         IAsyncStreamReader<PeerMessage> messages,
         Mailbox mailbox,
         int from,
-        MappedMemory? memory,
         CancellationToken cancellation
     )
     {
@@ -102,7 +96,6 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         while (await messages.MoveNext(cancellation))
         {
             var message = messages.Current;
-            message.Resolve(memory);
             if (
                 left
                 || !message.BelongsTo(mailbox.Quorum)

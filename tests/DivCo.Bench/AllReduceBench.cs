@@ -24,9 +24,9 @@ internal static class AllReduceBench
             arguments.GetValue(BenchOptions.Bytes),
             arguments.GetValue(BenchOptions.Repeats)
         );
-        var (link, transport) = (arguments.GetValue(BenchOptions.Link)!, arguments.GetValue(BenchOptions.Transport)!);
+        var link = arguments.GetValue(BenchOptions.Link)!;
         var report = new BenchReport("allreduce");
-        using var own = await StartAsync(ranks, bytes, link, transport, cancel);
+        using var own = await StartAsync(ranks, bytes, link, cancel);
         var (gloo, version) = await GlooReference.StartAsync(ranks, bytes, cancel);
         using var reference = gloo;
         var operations = (int)Math.Clamp(BytesOfRound / bytes, MinOperations, MaxOperations);
@@ -59,21 +59,13 @@ internal static class AllReduceBench
                 ["ranks"] = ranks,
                 ["bytes"] = bytes,
                 ["link"] = link,
-                ["transport"] = link == BenchOptions.Local ? null : transport,
                 ["allreduce"] = result,
                 ["references"] = new JsonObject
                 {
                     ["gloo"] = gloo is null
                         ? new JsonObject { ["missing"] = version }
                         : Compared(Bandwidth.AllReduce(byGloo, bytes, ranks), byGloo, version),
-                    ["sockets"] =
-                        ranks > 1
-                            ? Compared(
-                                Bandwidth.Plain(exchanged, bytes),
-                                exchanged,
-                                transport == BenchOptions.Tcp && link != BenchOptions.Local ? "tcp" : "unix"
-                            )
-                            : null,
+                    ["sockets"] = ranks > 1 ? Compared(Bandwidth.Plain(exchanged, bytes), exchanged, "tcp") : null,
                     ["copy"] = Compared(Bandwidth.Plain(copied, bytes), copied, "one thread"),
                 },
             }
@@ -90,13 +82,7 @@ internal static class AllReduceBench
         }
     }
 
-    private static async Task<BenchProcesses> StartAsync(
-        int ranks,
-        long bytes,
-        string link,
-        string transport,
-        CancellationToken cancel
-    )
+    private static async Task<BenchProcesses> StartAsync(int ranks, long bytes, string link, CancellationToken cancel)
     {
         var (count, held) = link == BenchOptions.Local ? (1, ranks) : (ranks, 1);
         var (processes, answers) = await BenchProcesses.StartAsync(
@@ -112,9 +98,7 @@ internal static class AllReduceBench
                     "--ranks",
                     $"{ranks}",
                     "--bytes",
-                    $"{bytes}",
-                    "--transport",
-                    transport
+                    $"{bytes}"
                 ),
             cancel
         );

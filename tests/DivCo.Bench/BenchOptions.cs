@@ -9,10 +9,7 @@ namespace DivCo.Bench;
 internal static class BenchOptions
 {
     public const string Local = "local",
-        Grpc = "grpc",
-        Tcp = "tcp",
-        Unix = "unix",
-        Shm = "shm";
+        Grpc = "grpc";
 
     private const long MinBytes = 4,
         MaxBytes = 1L << 30;
@@ -42,14 +39,6 @@ internal static class BenchOptions
         "local: threads of one process; grpc: one process for each rank",
         Local,
         Grpc
-    );
-    public static readonly Option<string> Transport = OneOf(
-        "--transport",
-        "transport",
-        "Transport of the link grpc: tcp, unix or shm",
-        Shm,
-        Tcp,
-        Unix
     );
     public static readonly Option<int> Repeats = Arguments.Count(
         "--repeats",

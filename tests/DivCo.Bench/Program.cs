@@ -57,7 +57,6 @@ internal static class Program
                 BenchOptions.Ranks,
                 BenchOptions.Bytes,
                 BenchOptions.Link,
-                BenchOptions.Transport,
                 BenchOptions.Repeats,
             }.WithAction(invoke, AllReduceBench.RunAsync),
             new Command(
@@ -112,7 +111,6 @@ internal static class Program
                 RankCommand.RankCount,
                 BenchOptions.Ranks,
                 BenchOptions.Bytes,
-                BenchOptions.Transport,
             }
                 .Hidden()
                 .WithAction(invoke, RankCommand.RunAsync),

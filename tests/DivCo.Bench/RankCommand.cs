@@ -32,12 +32,11 @@ internal static class RankCommand
     {
         var (first, held) = (arguments.GetValue(First), arguments.GetValue(RankCount));
         var (ranks, bytes) = (arguments.GetValue(BenchOptions.Ranks), arguments.GetValue(BenchOptions.Bytes));
-        var transport = arguments.GetValue(BenchOptions.Transport)!;
 
         // 1. Start to listen, and print this process's address.
         var address = $"http://127.0.0.1:{GlooReference.FreePort()}";
-        await using var app = await ServeAsync(new Uri(address), transport, cancel);
-        using var listener = first == 0 ? SocketPair.Listen(transport) : null;
+        await using var app = await ServeAsync(new Uri(address), cancel);
+        using var listener = first == 0 ? SocketPair.Listen() : null;
         Answer(new { address, socket = listener is null ? null : SocketPair.AddressOf(listener) });
 
         // 2. Read the addresses of all ranks, and connect to them.
@@ -147,18 +146,14 @@ internal static class RankCommand
         ];
     }
 
-    private static async Task<WebApplication> ServeAsync(Uri address, string transport, CancellationToken cancel)
+    private static async Task<WebApplication> ServeAsync(Uri address, CancellationToken cancel)
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.Listen(IPAddress.Loopback, address.Port, listen => listen.Protocols = HttpProtocols.Http2);
-            kestrel.Listen(LocalSocket.For(address)!, listen => listen.Protocols = HttpProtocols.Http2);
         });
-        builder.Services.AddSingleton(
-            new ExchangeHub { Transport = Enum.Parse<ExchangeTransport>(transport, ignoreCase: true) }
-        );
         builder.Services.AddGradientExchange();
         var app = builder.Build();
         app.MapGradientExchange();

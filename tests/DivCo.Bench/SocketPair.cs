@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 
@@ -18,44 +19,25 @@ internal sealed class SocketPair : IDisposable
     private SocketPair(Socket socket, long bytes)
     {
         (_socket, _outgoing, _incoming) = (socket, new byte[bytes], new byte[bytes]);
-        if (socket.LocalEndPoint is IPEndPoint)
-        {
-            _socket.NoDelay = true;
-        }
+        _socket.NoDelay = true;
     }
 
-    /// <summary>Listens on a TCP socket if the transport is tcp, otherwise on a Unix socket.</summary>
-    public static Socket Listen(string transport)
+    public static Socket Listen()
     {
-        var unix = transport != BenchOptions.Tcp;
-        var socket = unix
-            ? new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
-            : new Socket(SocketType.Stream, ProtocolType.Tcp);
-        socket.Bind(
-            unix
-                ? new UnixDomainSocketEndPoint($"\0divco-bench-{Guid.NewGuid():N}")
-                : new IPEndPoint(IPAddress.IPv6Loopback, 0)
-        );
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
+        socket.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         socket.Listen();
         return socket;
     }
 
-    public static string AddressOf(Socket listener) =>
-        listener.LocalEndPoint is IPEndPoint tcp
-            ? $"{tcp.Port}"
-            : listener.LocalEndPoint!.ToString()!.TrimStart('@', '\0');
+    public static string AddressOf(Socket listener) => $"{((IPEndPoint)listener.LocalEndPoint!).Port}";
 
     public static SocketPair Accept(Socket listener, long bytes) => new(listener.Accept(), bytes);
 
     public static SocketPair Connect(string address, long bytes)
     {
-        var unix = !int.TryParse(address, out var port);
-        var socket = unix
-            ? new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
-            : new Socket(SocketType.Stream, ProtocolType.Tcp);
-        socket.Connect(
-            unix ? new UnixDomainSocketEndPoint("\0" + address) : new IPEndPoint(IPAddress.IPv6Loopback, port)
-        );
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
+        socket.Connect(IPAddress.Loopback, int.Parse(address, CultureInfo.InvariantCulture));
         return new SocketPair(socket, bytes);
     }
 

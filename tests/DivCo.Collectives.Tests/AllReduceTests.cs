@@ -82,7 +82,7 @@ public sealed class AllReduceTests
             }
         );
         loan.Revoke();
-        var channel = new PeerChannel(own, [null, new LocalPeerLink(quorum, 0, peer)], memory: null);
+        var channel = new PeerChannel(own, [null, new LocalPeerLink(quorum, 0, peer)]);
         channel.Begin(operation, Stopwatch.GetTimestamp());
         var sum = new AllReduce<float>(channel, operation, totalShards: 2, length: 1);
         var lost = Assert.Throws<PeerLostException>(() =>

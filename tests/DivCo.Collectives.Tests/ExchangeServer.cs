@@ -24,23 +24,13 @@ internal sealed class ExchangeServer : IAsyncDisposable
     public Uri Address =>
         new(_app.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.First());
 
-    /// <summary>True if a peer connected over the Unix socket.</summary>
-    public bool SawUnix { get; private set; }
-
-    /// <param name="unix">True to also listen on the Unix socket that belongs to the port.</param>
-    public static async Task<ExchangeServer> StartAsync(ExchangeHub? hub = null, int port = 0, bool unix = false)
+    public static async Task<ExchangeServer> StartAsync(ExchangeHub? hub = null, int port = 0)
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.Listen(IPAddress.Loopback, port, listen => listen.Protocols = HttpProtocols.Http2);
-            if (unix)
-            {
-                kestrel.Listen(LocalSocket.For(new Uri($"http://127.0.0.1:{port}"))!, listen =>
-                    listen.Protocols = HttpProtocols.Http2
-                );
-            }
         });
         if (hub is not null)
         {
@@ -50,13 +40,6 @@ internal sealed class ExchangeServer : IAsyncDisposable
         builder.Services.AddGradientExchange();
         var app = builder.Build();
         var server = new ExchangeServer(app);
-        app.Use(
-            async (context, next) =>
-            {
-                server.SawUnix |= context.Connection.LocalIpAddress is null;
-                await next(context);
-            }
-        );
         app.MapGradientExchange();
         await app.StartAsync(TestContext.Current.CancellationToken);
         return server;

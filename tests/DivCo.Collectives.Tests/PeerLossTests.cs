@@ -16,12 +16,7 @@ public sealed class PeerLossTests
     [Fact]
     public async Task All_ranks_lose_a_peer_at_once_that_is_killed_during_an_all_reduce()
     {
-        // The relay counts the bytes on TCP, so the ranks must not use shared memory, which would bypass it.
-        var servers = await Task.WhenAll(
-            Enumerable
-                .Range(0, 3)
-                .Select(_ => ExchangeServer.StartAsync(new ExchangeHub { Transport = ExchangeTransport.Tcp }))
-        );
+        var servers = await ExchangeServer.StartManyAsync(3);
         var wire = new Wire(servers[2].Address);
         var quorum = ExchangeServer.QuorumOf([servers[0].Address, servers[1].Address, wire.Address]);
         var communicators = Enumerable

@@ -1,6 +1,5 @@
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
-using DivCo.Collectives.Exchange;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
@@ -58,10 +57,6 @@ internal static class ServerEndpoints
             if (options.Role != ServerRole.Gateway)
             {
                 kestrel.Listen(options.Listen, options.ExchangePort, exchange => exchange.ServeExchange(certificates));
-                if (LocalSocket.For(options.ExchangeAddress) is { } local)
-                {
-                    kestrel.Listen(local, exchange => exchange.Protocols = HttpProtocols.Http2);
-                }
             }
 
             kestrel.Listen(options.AdminListen, options.AdminPort, admin => admin.UseHttp1AndHttp2());
@@ -94,9 +89,8 @@ internal static class ServerEndpoints
 
         if (options.Role != ServerRole.Gateway)
         {
-            // Port 0 stands for the Unix socket, on which only the gradient exchange listens.
             app.MapPort(
-                port => port == options.ExchangePort || port == 0,
+                port => port == options.ExchangePort,
                 options.Tls is null ? app.Services.GetRequiredService<ClusterKey>().RequireKey : null,
                 exchange => exchange.MapGradientExchange()
             );

@@ -40,11 +40,6 @@ internal static class ExchangeMarshaller
         ToRank = 12,
         Reason = 13,
         Payload = 15,
-        Block = 16,
-        BlockBytes = 17,
-        MemoryProcess = 18,
-        MemoryFile = 19,
-        MemoryNonce = 20,
     }
 
     private enum Wire
@@ -89,14 +84,6 @@ internal static class ExchangeMarshaller
         header.WriteNumber(Field.FromRank, message.FromRank);
         header.WriteNumber(Field.ToRank, message.ToRank);
         header.WriteText(Field.Reason, message.Reason);
-        header.WriteNumber(Field.Block, message.Block);
-        header.WriteNumber(Field.BlockBytes, message.BlockBytes);
-        if (message.Memory.Process != 0)
-        {
-            header.WriteNumber(Field.MemoryProcess, message.Memory.Process);
-            header.WriteNumber(Field.MemoryFile, message.Memory.File);
-            header.WriteFixed(Field.MemoryNonce, message.Memory.Nonce);
-        }
 
         var payload = message.Payload is null ? [] : message.Payload.Bytes;
         header.WriteLength(Field.Payload, payload.Length);
@@ -118,7 +105,6 @@ internal static class ExchangeMarshaller
         var (kind, element, epoch, hash) = (MessageKind.None, ElementType.None, 0u, 0ul);
         var (update, bucket, chunk, nodeStart, nodeSize, from, to) = (0L, 0, 0, 0, 0, 0, 0);
         var (trialId, reason) = ("", "");
-        var (block, blockBytes, process, file, nonce) = (0, 0, 0, 0, 0ul);
         var payload = ReadOnlySequence<byte>.Empty;
         while (!reader.End)
         {
@@ -168,21 +154,6 @@ internal static class ExchangeMarshaller
                 case (Field.Payload, Wire.Bytes):
                     payload = ReadBytes(ref reader, Payload.MaxBytes);
                     break;
-                case (Field.Block, Wire.Varint):
-                    block = (int)ReadVarint(ref reader);
-                    break;
-                case (Field.BlockBytes, Wire.Varint):
-                    blockBytes = (int)ReadVarint(ref reader);
-                    break;
-                case (Field.MemoryProcess, Wire.Varint):
-                    process = (int)ReadVarint(ref reader);
-                    break;
-                case (Field.MemoryFile, Wire.Varint):
-                    file = (int)ReadVarint(ref reader);
-                    break;
-                case (Field.MemoryNonce, Wire.Fixed64):
-                    nonce = ReadFixed64(ref reader);
-                    break;
                 default:
                     Skip(ref reader, wire);
                     break;
@@ -202,9 +173,6 @@ internal static class ExchangeMarshaller
             FromRank = from,
             ToRank = to,
             Reason = reason,
-            Block = block,
-            BlockBytes = blockBytes,
-            Memory = (process, file, nonce),
         };
     }
 
@@ -342,9 +310,6 @@ internal static class ExchangeMarshaller
 /// <summary>The gRPC method that a rank calls to send messages to a peer. Client and server share this definition.</summary>
 internal static class ExchangeCall
 {
-    /// <summary>Response header. If it's present, the receiver reads payloads directly from the sender's shared memory.</summary>
-    public const string ReadsMemory = "divco-reads-memory";
-
     public static Method<PeerMessage, ExchangeReceipt> Method { get; } =
         new(
             MethodType.ClientStreaming,

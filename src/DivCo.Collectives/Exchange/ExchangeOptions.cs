@@ -2,22 +2,6 @@ using System.Net.Security;
 
 namespace DivCo.Collectives.Exchange;
 
-/// <summary>
-/// Transports between processes, the slowest first. The setting is an upper limit: if one of two processes doesn't support
-/// the transport, they use a slower one.
-/// </summary>
-public enum ExchangeTransport
-{
-    /// <summary>Always TCP.</summary>
-    Tcp,
-
-    /// <summary>A Unix socket if the other process is on this host, otherwise TCP.</summary>
-    Unix,
-
-    /// <summary>Like <see cref="Unix"/>, but gradients stay in shared memory, and messages contain only their position there.</summary>
-    Shm,
-}
-
 /// <summary>Time limits for a rank that waits for its peers.</summary>
 public sealed record ExchangeTimeouts
 {

@@ -18,16 +18,13 @@ internal sealed class GrpcPeerLink : IPeerLink
     private readonly int _peer;
     private readonly ExchangeTimeouts _timeouts;
     private readonly PeerDialer _dialer;
-    private readonly MappedMemory? _memory;
     private readonly CancellationTokenSource _cut = new();
     private readonly Channel<PeerMessage> _outbox = Channel.CreateUnbounded<PeerMessage>();
     private readonly Timer _heartbeats;
     private readonly Task _run;
 
-    /// <param name="memory">Shared memory that the peer may read. Null if there is none.</param>
-    public GrpcPeerLink(Mailbox mailbox, int peer, ExchangeTimeouts timeouts, PeerDialer dialer, MappedMemory? memory)
+    public GrpcPeerLink(Mailbox mailbox, int peer, ExchangeTimeouts timeouts, PeerDialer dialer)
     {
-        _memory = memory;
         _mailbox = mailbox;
         _peer = peer;
         _timeouts = timeouts;
@@ -39,19 +36,8 @@ internal sealed class GrpcPeerLink : IPeerLink
 
     public string Name => "grpc";
 
-    public bool ReadsMemory { get; private set; }
-
     public void Send(PeerMessage message)
     {
-        if (ReadsMemory && message.Payload is MappedPayload payload && payload.Memory == _memory)
-        {
-            // The peer releases the block after reading it. If the message never arrives, the peer counts as lost, and the whole
-            // memory is freed when this rank leaves.
-            _memory!.Hold(payload.Block);
-            message = message.ByReference(payload);
-            payload.Release();
-        }
-
         if (!_outbox.Writer.TryWrite(message))
         {
             message.Payload?.Release();
@@ -123,13 +109,10 @@ internal sealed class GrpcPeerLink : IPeerLink
             );
             try
             {
-                var hello = call.RequestStream.WriteAsync(
-                    PeerMessage.Hello(_mailbox.Quorum, _mailbox.Rank, _peer, _memory?.Key)
-                );
+                var hello = call.RequestStream.WriteAsync(PeerMessage.Hello(_mailbox.Quorum, _mailbox.Rank, _peer));
                 var left = _timeouts.Join - Stopwatch.GetElapsedTime(started);
-                var headers = await call.ResponseHeadersAsync.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+                await call.ResponseHeadersAsync.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero);
                 await hello;
-                ReadsMemory = _memory is not null && headers.GetValue(ExchangeCall.ReadsMemory) is not null;
                 return call;
             }
             catch (RpcException exception)

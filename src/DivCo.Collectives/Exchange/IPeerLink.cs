@@ -8,9 +8,6 @@ internal interface IPeerLink : IDisposable
     /// <summary>Kind of link, such as grpc, for metrics.</summary>
     string Name { get; }
 
-    /// <summary>True if the peer reads payloads directly from this rank's shared memory.</summary>
-    bool ReadsMemory { get; }
-
     /// <summary>Sends a message. Takes over one reference to the message's payload, and releases it later.</summary>
     void Send(PeerMessage message);
 
@@ -37,8 +34,6 @@ internal sealed class LocalPeerLink : IPeerLink
     }
 
     public string Name => "local";
-
-    public bool ReadsMemory => false;
 
     public void Send(PeerMessage message) => _peer.Post(_rank, message);
 

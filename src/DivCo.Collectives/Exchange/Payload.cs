@@ -6,7 +6,7 @@ using DivCo.Collectives.Shards;
 namespace DivCo.Collectives.Exchange;
 
 /// <summary>
-/// The data of one message. It's in a pooled buffer, in a block of shared memory, or in the sender's own buffer, which the
+/// The data of one message. It's in a pooled buffer or in the sender's own buffer, which the
 /// sender lends during a collective. Payloads are reference-counted: a method that takes over a reference must release it,
 /// and the last release frees the memory. If a release is missing, results stay correct, but the memory can't be reused.
 /// </summary>
@@ -78,22 +78,6 @@ internal abstract class Payload(int length)
 
         protected override void Free() => _pool.Return(_block);
     }
-}
-
-/// <summary>A payload in a block of shared memory. Releases the block when the payload is freed.</summary>
-/// <param name="isOwn">True if the block belongs to a rank of this process. False if this process only reads it.</param>
-internal sealed class MappedPayload(MappedMemory memory, int block, int length, bool isOwn) : Payload(length)
-{
-    public MappedMemory Memory => memory;
-
-    /// <summary>Index of the block in <see cref="Memory"/>.</summary>
-    public int Block => block;
-
-    public override bool IsWritable => isOwn;
-
-    public override Span<byte> Bytes => memory.Bytes(block, Length);
-
-    protected override void Free() => memory.Release(block);
 }
 
 /// <summary>A payload in a buffer that a rank of this process lends.</summary>

@@ -6,8 +6,7 @@ namespace DivCo.Collectives.Exchange;
 /// The channel through which one rank sends and receives messages. Only one operation (a collective) runs at a time. All
 /// collectives are built on this class.
 /// </summary>
-/// <param name="memory">Shared memory that peers on the same host may read. Null if there is none.</param>
-internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links, MappedMemory? memory)
+internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
 {
     private readonly Dictionary<int, TreeNode[][]> _nodesOfRanks = [];
     private readonly int[] _due = new int[mailbox.Quorum.Size];
@@ -87,19 +86,6 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links, MappedMem
 
         return received;
     }
-
-    /// <summary>Number of peers that have announced that they read this rank's shared memory.</summary>
-    public int ReadersOfMemory => links.Count(link => link is { ReadsMemory: true });
-
-    /// <summary>Returns a block of shared memory for a peer. Null if the peer doesn't read this rank's memory, or all blocks are in use.</summary>
-    public Payload? RentShared(int reader, int length) =>
-        links[reader] is { ReadsMemory: true } ? memory!.Rent(length) : null;
-
-    /// <summary>Returns a buffer for a sum that is sent to all peers. Uses shared memory if at least one peer reads it and a block is free.</summary>
-    public Payload RentSum(int length) =>
-        Array.Exists(links, link => link is { ReadsMemory: true }) && memory!.Rent(length) is { } block
-            ? block
-            : Payload.Rent(length);
 
     /// <summary>Counts an expected message as received. Throws if the peer has sent it before.</summary>
     public void Accept(int from, PeerMessage message)

@@ -53,21 +53,10 @@ internal sealed class PeerMessage(Payload? payload = null)
     public ElementType Element { get; init; }
 
     /// <summary>The data. Null if none of the shards in <see cref="Node"/> contributes to the sum.</summary>
-    public Payload? Payload { get; private set; } = payload;
+    public Payload? Payload { get; } = payload;
 
     /// <summary>The object that this message passes to another rank of the same process. Null for all other kinds of messages.</summary>
     public object? Object { get; init; }
-
-    /// <summary>
-    /// Number of the block in the sender's shared memory that contains the data, starting at 1. 0 if the message itself contains the data.
-    /// </summary>
-    public int Block { get; init; }
-
-    /// <summary>Size in bytes of the data in <see cref="Block"/>.</summary>
-    public int BlockBytes { get; init; }
-
-    /// <summary>Location of the sender's shared memory. Set only in Hello messages. The process id is 0 if the sender has no shared memory.</summary>
-    public (int Process, int File, ulong Nonce) Memory { get; init; }
 
     /// <summary>Set only in Hello messages.</summary>
     public string TrialId { get; init; } = "";
@@ -90,49 +79,9 @@ internal sealed class PeerMessage(Payload? payload = null)
             QuorumHash = QuorumHash,
         };
 
-    /// <summary>Returns a copy of the message that refers to the data in shared memory instead of containing it.</summary>
-    public PeerMessage ByReference(MappedPayload payload) =>
-        new()
-        {
-            Kind = Kind,
-            Epoch = Epoch,
-            QuorumHash = QuorumHash,
-            Operation = Operation,
-            Chunk = Chunk,
-            Node = Node,
-            Element = Element,
-            Block = payload.Block + 1,
-            BlockBytes = payload.Length,
-        };
-
-    /// <summary>If the message refers to a block of the sender's shared memory, makes this block the message's payload.</summary>
-    /// <exception cref="InvalidDataException">This process can't read the shared memory, or the shared memory has no such block.</exception>
-    public void Resolve(MappedMemory? memory)
-    {
-        if (Block == 0)
-        {
-            return;
-        }
-
-        Payload =
-            memory is not null
-            && Payload is null
-            && Block is > 0 and <= MappedMemory.Blocks
-            && BlockBytes is > 0 and <= Payload.MaxBytes
-                ? new MappedPayload(memory, Block - 1, BlockBytes, isOwn: false)
-                : throw new InvalidDataException(
-                    $"it sent {BlockBytes} bytes in block {Block} of its shared memory, which {(memory is null ? "this process can't read" : "has no such block")}"
-                );
-    }
-
     public bool BelongsTo(Quorum quorum) => Epoch == quorum.Epoch && QuorumHash == quorum.Hash;
 
-    public static PeerMessage Hello(
-        Quorum quorum,
-        int from,
-        int to,
-        (int Process, int File, ulong Nonce)? memory = null
-    ) =>
+    public static PeerMessage Hello(Quorum quorum, int from, int to) =>
         new()
         {
             Kind = MessageKind.Hello,
@@ -141,7 +90,6 @@ internal sealed class PeerMessage(Payload? payload = null)
             TrialId = quorum.TrialId,
             FromRank = from,
             ToRank = to,
-            Memory = memory ?? default,
         };
 
     public static PeerMessage Heartbeat(Quorum quorum) =>

@@ -10,14 +10,12 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class BenchTests
 {
     [Fact]
-    public Task An_all_reduce_is_measured_and_compared() => All_reduces_are_measured_and_compared("grpc", "shm");
+    public Task An_all_reduce_is_measured_and_compared() => All_reduces_are_measured_and_compared("grpc");
 
     [Theory]
-    [InlineData("local", "unix")]
-    [InlineData("grpc", "tcp")]
-    [InlineData("grpc", "unix")]
+    [InlineData("local")]
     [Trait("speed", "long")]
-    public async Task All_reduces_are_measured_and_compared(string link, string transport)
+    public async Task All_reduces_are_measured_and_compared(string link)
     {
         await using var scenario = new Scenario();
         var bench = await Run(
@@ -29,8 +27,6 @@ public sealed class BenchTests
             "65536",
             "--link",
             link,
-            "--transport",
-            transport,
             "--repeats",
             "1",
             "--output",
