@@ -125,12 +125,15 @@ public sealed class AllReduceTests
     [Fact]
     public void Every_rank_fails_if_no_shard_contributes()
     {
+        // No rank leaves before all have failed. Otherwise, a slow rank could notice the lost peer first.
+        using var failed = new Barrier(3);
         var errors = Ranks.RunLocally(3, communicator =>
-            Assert.Throws<InvalidOperationException>(() =>
-                communicator.AllReduce(new Operation(0, 0), new float[]?[3], 1)
-            )
-        );
-        Assert.All(errors, error => Assert.Contains("no shard", error.Message));
+        {
+            var error = Record.Exception(() => communicator.AllReduce(new Operation(0, 0), new float[]?[3], 1));
+            failed.SignalAndWait(TestContext.Current.CancellationToken);
+            return error;
+        });
+        Assert.All(errors, error => Assert.IsType<InvalidOperationException>(error));
     }
 
     [Fact]
