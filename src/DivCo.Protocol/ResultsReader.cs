@@ -340,7 +340,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 WrittenAt = root.GetProperty("written_at").GetDateTimeOffset().ToTimestamp(),
             };
             checkpoint.Metrics.Add(ReadNumbers(root.GetProperty("metrics")));
-            foreach (var (name, value) in ReadEvaluation(place))
+            foreach (var (name, value) in ReadResults(place, "samples.json").Concat(ReadResults(place, "figures.json")))
             {
                 checkpoint.Metrics[name] = value;
             }
@@ -361,10 +361,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
-    /// <summary>Reads the metrics of a checkpoint's evaluation, which are in a file beside its manifest.</summary>
-    private static Dictionary<string, double> ReadEvaluation(string checkpoint)
+    /// <summary>Reads metrics that a checkpoint got after it was saved, from a file beside its manifest.</summary>
+    private static Dictionary<string, double> ReadResults(string checkpoint, string name)
     {
-        var path = Path.Combine(checkpoint, "figures.json");
+        var path = Path.Combine(checkpoint, name);
         if (!File.Exists(path))
         {
             return [];

@@ -1,5 +1,6 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation;
 
 namespace DivCo.Training;
@@ -12,21 +13,21 @@ namespace DivCo.Training;
 /// </summary>
 /// <remarks>
 /// Each batch of images gives the same bits on every rank, so the metrics are the same for any number of workers. If a worker is lost before the end,
-/// the checkpoint gets no metrics. If a computation fails, the checkpoint gets no metrics either, but the training continues.
+/// the next run evaluates the checkpoint. If a computation fails, the checkpoint gets no metrics, but the training continues.
 /// </remarks>
-/// <param name="recorder">Saves the checkpoints. Only rank 0 has one; null on other ranks.</param>
+/// <param name="results">Adds the metrics to the checkpoints. Only rank 0 has one; null on other ranks.</param>
 internal sealed class ShardedEvaluation(
     ReplicaEvaluation evaluation,
     TrainingState state,
     Communicator communicator,
-    CheckpointRecorder? recorder
+    CheckpointResults? results
 )
 {
     private const int FirstBucket = 1 << 30; // numbers below this one belong to the exchanges of an update
 
     private readonly Queue<IReadOnlyList<EvaluationCall>> _parts = [];
     private readonly List<byte[]> _results = [];
-    private CheckpointRecorder.PendingCheckpoint? _checkpoint;
+    private Task<WrittenCheckpoint?>? _checkpoint;
     private string? _failure;
     private bool _isAlone;
     private int _collectives;
@@ -37,20 +38,22 @@ internal sealed class ShardedEvaluation(
     /// <summary>Returns true if the checkpoint of this step must be evaluated.</summary>
     public bool IsDue(int step, bool isLast) => isLast || step % evaluation.Evaluation.Every == 0;
 
-    /// <summary>
-    /// Saves the current state as a checkpoint and starts to evaluate it. Call it between two steps, when no other evaluation is running.
-    /// </summary>
-    /// <exception cref="Checkpoints.CheckpointException">An earlier checkpoint couldn't be written.</exception>
-    public void Begin(IReadOnlyDictionary<string, double> metrics, CancellationToken abort)
+    /// <summary>Starts to evaluate the current state. Call it between two steps, when no other evaluation is running.</summary>
+    /// <param name="checkpoint">The checkpoint of this state. Null on all ranks but 0.</param>
+    public void Begin(Task<WrittenCheckpoint?>? checkpoint, CancellationToken abort)
     {
-        _checkpoint = recorder?.Record(metrics, abort);
+        _checkpoint = checkpoint;
         if (_isAlone)
         {
-            recorder!.Flush(abort); // wait until rank 0's own evaluation no longer uses the copy of the weights
+            results!.Wait(unfinished: 0, abort); // until rank 0's own evaluations no longer use the copy of the weights
             _isAlone = false;
         }
 
-        CopyState();
+        foreach (var (from, to) in state.Generating.Zip(evaluation.Task.State))
+        {
+            to.CopyFrom(from);
+        }
+
         _failure = null;
         foreach (
             var part in EvaluationCall.SplitIntoSteps(evaluation.Images.Calls, evaluation.Evaluation.ImagesPerStep)
@@ -80,25 +83,15 @@ internal sealed class ShardedEvaluation(
         }
     }
 
-    /// <summary>Evaluates a saved checkpoint of the current state on rank 0 alone, while the training continues.</summary>
-    /// <exception cref="Checkpoints.CheckpointException">An earlier checkpoint couldn't be written.</exception>
-    public void EvaluateAlone(CheckpointRecorder.PendingCheckpoint checkpoint, CancellationToken abort)
+    /// <summary>Evaluates a checkpoint of an earlier run on rank 0 alone, while the training continues.</summary>
+    public void EvaluateAlone(Task<WrittenCheckpoint?> checkpoint)
     {
-        CopyState();
         _isAlone = true;
-        recorder!.AddEvaluation(
-            checkpoint,
-            leaving => evaluation.ComputeMetrics(() => evaluation.Compute(leaving), leaving),
-            abort
-        );
-    }
-
-    private void CopyState()
-    {
-        foreach (var (from, to) in state.Generating.Zip(evaluation.Task.State))
+        results!.AddEvaluation(checkpoint, (saved, leaving) =>
         {
-            to.CopyFrom(from);
-        }
+            CheckpointResults.Load(saved, evaluation.Task.State);
+            return evaluation.ComputeMetrics(() => evaluation.Compute(leaving), leaving);
+        });
     }
 
     private void Compute(IReadOnlyList<EvaluationCall> calls, CancellationToken abort)
@@ -126,17 +119,14 @@ internal sealed class ShardedEvaluation(
         Take(calls, own);
         if (_parts.Count == 0 && _checkpoint is { } checkpoint)
         {
-            var (results, failure) = (_results.ToArray(), _failure);
+            var (computed, failure) = (_results.ToArray(), _failure);
             _results.Clear();
             _checkpoint = null;
-            recorder!.AddEvaluation(
-                checkpoint,
-                leaving =>
-                    evaluation.ComputeMetrics(
-                        () => failure is null ? results : throw new EvaluationException(failure),
-                        leaving
-                    ),
-                abort
+            results!.AddEvaluation(checkpoint, (_, leaving) =>
+                evaluation.ComputeMetrics(
+                    () => failure is null ? computed : throw new EvaluationException(failure),
+                    leaving
+                )
             );
         }
     }
@@ -152,7 +142,7 @@ internal sealed class ShardedEvaluation(
         }
 
         var offsets = Enumerable.Repeat(1, records.Count).ToArray();
-        for (var call = 0; call < calls.Count && recorder is not null; call++)
+        for (var call = 0; call < calls.Count && results is not null; call++)
         {
             var (rank, bytes) = (call % records.Count, calls[call].Bytes(evaluation.Images.Shape));
             _results.Add(records[rank].AsSpan(offsets[rank], bytes).ToArray());

@@ -22,12 +22,6 @@ internal sealed class StateCopy : IDisposable
                 weights.Suffix
             )),
         ];
-        Generating =
-        [
-            .. state.Generating.Select(tensors =>
-                _weights[state.Weights.ToList().FindIndex(weights => weights.Tensors == tensors)].Tensors
-            ),
-        ];
         _moments =
         [
             .. state.Moments.Select(moment => new Group(
@@ -40,9 +34,6 @@ internal sealed class StateCopy : IDisposable
 
     /// <summary>Number of completed steps in the copied state.</summary>
     public int Step { get; private set; }
-
-    /// <summary>The copied weights that generate images. The next copy overwrites them.</summary>
-    public IReadOnlyList<FlatTensors> Generating { get; }
 
     /// <summary>Copies the current state of the trial for which this object was created.</summary>
     /// <exception cref="InvalidOperationException">The state is in the middle of a step.</exception>

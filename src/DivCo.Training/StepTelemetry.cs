@@ -20,7 +20,7 @@ internal sealed class StepTelemetry : IDisposable
     private readonly TrainingRun _run;
     private readonly GanTask _task;
     private readonly UpdateRunner[] _runners;
-    private readonly CheckpointRecorder? _checkpoints;
+    private readonly Func<TimeSpan> _checkpointWait;
     private readonly KeyValuePair<string, object?> _device;
     private readonly KeyValuePair<string, object?> _role;
     private readonly int _first;
@@ -28,9 +28,9 @@ internal sealed class StepTelemetry : IDisposable
     private StepTimes _before;
     private Activity? _span;
 
-    public StepTelemetry(TrainingRun run, GanTask task, UpdateRunner[] runners, CheckpointRecorder? checkpoints)
+    public StepTelemetry(TrainingRun run, GanTask task, UpdateRunner[] runners, Func<TimeSpan> checkpointWait)
     {
-        (_run, _task, _runners, _checkpoints, _first) = (run, task, runners, checkpoints, run.Replica.Step);
+        (_run, _task, _runners, _checkpointWait, _first) = (run, task, runners, checkpointWait, run.Replica.Step);
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
         _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
@@ -122,7 +122,7 @@ internal sealed class StepTelemetry : IDisposable
             return new StepTimes(
                 _task.Inputs.Waited,
                 exchange.Whole - exchange.Waited,
-                exchange.Waited + _run.Output.Waited + (_checkpoints?.Waited ?? TimeSpan.Zero),
+                exchange.Waited + _run.Output.Waited + _checkpointWait(),
                 hidden
             );
         }

@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using DivCo.Collectives.Exchange;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Steps;
 using DivCo.Training.Torch;
@@ -16,11 +18,11 @@ namespace DivCo.Training;
 /// its last complete update. The interrupted update changed nothing and can be repeated. After any other exception, the replica must be discarded.
 /// <para>
 /// If the trial is evaluated, each run loads the networks for the evaluation before its first step. If the classifier is missing among them, the run
-/// trains one. A checkpoint is saved first and gets its evaluation metrics some steps later.
+/// trains one.
 /// </para>
 /// <para>
-/// Rank 0 writes a checkpoint right after the step that it belongs to. If a worker is lost at that moment, the checkpoint may be missing. The next
-/// run writes a missing checkpoint only if it belongs to the last step.
+/// Rank 0 saves the weights right after the step that they belong to. The picture and the metrics follow in the background. If a run ends before
+/// that, the next run computes what's missing.
 /// </para>
 /// </remarks>
 public static class TrainingLoop
@@ -29,12 +31,37 @@ public static class TrainingLoop
     /// <exception cref="PeerLostException">The connection to another rank is lost.</exception>
     /// <exception cref="DivergedException">A loss is no longer finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
-    /// <exception cref="Checkpoints.CheckpointException">
+    /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.
     /// </exception>
     public static TrainingOutcome Run(TrainingRun run, CancellationToken abort)
     {
-        ArgumentNullException.ThrowIfNull(run);
+        var results = run.Communicator.Rank == 0 ? new CheckpointResults(run) : null;
+        run.Replica.ReplaceResults(results);
+        try
+        {
+            using var recorder = results is null ? null : new CheckpointRecorder(run);
+            return Train(run, recorder, results, abort);
+        }
+        catch (DivergedException)
+        {
+            // No later run would complete the checkpoints before the divergence.
+            results?.Wait(unfinished: 0, abort);
+            throw;
+        }
+        finally
+        {
+            results?.Cancel();
+        }
+    }
+
+    private static TrainingOutcome Train(
+        TrainingRun run,
+        CheckpointRecorder? recorder,
+        CheckpointResults? results,
+        CancellationToken abort
+    )
+    {
         TorchRuntime.EnterThread();
         var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
         var task = state.Task;
@@ -42,16 +69,15 @@ public static class TrainingLoop
             .Updates.Select(update => new UpdateRunner(task, update, communicator, run.ActivationMemory))
             .ToArray();
         var isFirst = communicator.Rank == 0;
-        using var checkpoints = isFirst ? new CheckpointRecorder(run) : null;
         var evaluation = run.Evaluation is { } wanted
-            ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, checkpoints)
+            ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, results)
             : null;
-        using var telemetry = new StepTelemetry(run, task, runners, checkpoints);
+        using var telemetry = new StepTelemetry(run, task, runners, Waited);
         var metrics = new StepMetrics(config.BatchSize, () => state.Losses);
         var (stop, end) = (false, Math.Min(run.EndsAfter ?? config.Steps, config.Steps));
-        if (checkpoints is not null)
+        if (isFirst)
         {
-            CompleteLastCheckpoint(run.Replica, state.Step == end, checkpoints, evaluation, metrics, abort);
+            CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
         }
 
         while (state.Step < end && !stop)
@@ -108,15 +134,16 @@ public static class TrainingLoop
 
             if (isCheckpoint)
             {
+                // Save the weights first. Then finish the previous checkpoint's evaluation, so that the results are reported in the order of the steps.
+                var saved = recorder?.Save(metrics.Latest, abort);
                 evaluation?.Finish(abort);
+                var sampled = results?.AddSamples(saved!);
                 if (evaluation?.IsDue(state.Step, last) ?? false)
                 {
-                    evaluation.Begin(metrics.Latest, abort);
+                    evaluation.Begin(sampled, abort);
                 }
-                else
-                {
-                    checkpoints?.Record(metrics.Latest, abort);
-                }
+
+                results?.Wait(CheckpointResults.Backlog, abort);
             }
 
             // Continue a running evaluation with a limited amount of work. After the last step, finish it.
@@ -129,46 +156,86 @@ public static class TrainingLoop
             telemetry.EndStep();
         }
 
-        checkpoints?.Flush(abort);
+        var (waited, flushing) = (Waited(), Stopwatch.GetTimestamp());
+        recorder?.Flush(abort);
+        results?.Wait(unfinished: 0, abort);
+        var flushed = isFirst ? Stopwatch.GetElapsedTime(flushing) : TimeSpan.Zero;
         return new TrainingOutcome(state.Step, Stopped: state.Step < config.Steps)
         {
-            CheckpointWait = checkpoints?.Waited ?? TimeSpan.Zero,
-            CheckpointFlush = checkpoints?.Flushed ?? TimeSpan.Zero,
+            CheckpointWait = waited + flushed,
+            CheckpointFlush = flushed,
         };
+
+        TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
     }
 
     /// <summary>
-    /// Completes the checkpoint of the current state if the previous run ended too early for that. Saves the checkpoint if it's missing, and computes
-    /// its evaluation metrics if they are due.
+    /// Completes what earlier runs left undone. Each checkpoint up to the current step gets the picture and the metrics that it lacks, and is
+    /// reported again. If the current state should have a checkpoint but has none, it's saved.
     /// </summary>
-    /// <param name="isDone">True if no steps are left to train. A missing checkpoint is saved only in that case.</param>
-    private static void CompleteLastCheckpoint(
-        TrainingReplica replica,
-        bool isDone,
-        CheckpointRecorder checkpoints,
+    /// <param name="end">The last step of this run.</param>
+    private static void CompleteCheckpoints(
+        TrainingRun run,
+        int end,
+        CheckpointRecorder recorder,
+        CheckpointResults results,
         ShardedEvaluation? evaluation,
-        StepMetrics metrics,
         CancellationToken abort
     )
     {
-        CheckpointRecorder.PendingCheckpoint checkpoint;
-        if (replica.Checkpoint is { } saved)
+        var state = run.Replica.State;
+        var found = FindCheckpoints(run);
+        var isDue = state is { Next: 0, Step: > 0 } && state.Step % run.Replica.Config.CheckpointEvery == 0;
+
+        // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
+        var isMissing = state.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < state.Step));
+        var saved =
+            isMissing && !run.Replica.IsLoaded && state.Losses.Values.All(double.IsFinite)
+                ? recorder.Save(state.Losses, abort)
+                : null;
+        foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < state.Step))
         {
-            checkpoint = new() { Written = saved };
-        }
-        else if (isDone)
-        {
-            checkpoint = checkpoints.Record(metrics.Latest, abort);
-        }
-        else
-        {
-            return;
+            var isEvaluated = checkpoint.Evaluation is not null;
+            Complete(Task.FromResult<WrittenCheckpoint?>(checkpoint), checkpoint.Manifest.Step, isEvaluated);
         }
 
-        if (!replica.IsEvaluated && evaluation?.IsDue(replica.State.Step, isDone) == true)
+        if (saved is not null)
         {
-            evaluation.EvaluateAlone(checkpoint, abort);
+            Complete(saved, state.Step, isEvaluated: false);
         }
+
+        void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)
+        {
+            var sampled = results.AddSamples(checkpoint);
+            if (!isEvaluated && evaluation?.IsDue(step, isLast: step == end) == true)
+            {
+                evaluation.EvaluateAlone(sampled);
+            }
+        }
+    }
+
+    /// <summary>Returns the checkpoints that earlier runs have saved up to the current step, oldest first. Reads only their manifests and metrics.</summary>
+    private static List<WrittenCheckpoint> FindCheckpoints(TrainingRun run)
+    {
+        List<WrittenCheckpoint> found = [];
+        foreach (var name in run.Checkpoints.ListNames())
+        {
+            try
+            {
+                // Epoch 0 marks the copy of another trial's checkpoint, from which this trial started.
+                var checkpoint = run.Checkpoints.Find(name, run.TrialHash);
+                if (checkpoint.Manifest.Epoch > 0 && checkpoint.Manifest.Step <= run.Replica.Step)
+                {
+                    found.Add(checkpoint);
+                }
+            }
+            catch (CheckpointException e)
+            {
+                run.CheckpointUnreadable(e);
+            }
+        }
+
+        return found;
     }
 }
 

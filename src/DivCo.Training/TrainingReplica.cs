@@ -20,7 +20,7 @@ public sealed class TrainingReplica : IDisposable
 {
     private TrainingState _state;
     private ReplicaEvaluation? _evaluation;
-    private WrittenCheckpoint? _loaded;
+    private CheckpointResults? _results;
     private long _loadedUpdates = -1;
 
     /// <summary>Creates the state at the start of a trial: the initial weights for its seed, and no updates.</summary>
@@ -69,11 +69,8 @@ public sealed class TrainingReplica : IDisposable
     /// </summary>
     public bool IsInexact { get; private set; }
 
-    /// <summary>The checkpoint of the current state. Null if the state wasn't loaded from a checkpoint, or was trained further.</summary>
-    internal WrittenCheckpoint? Checkpoint => _loadedUpdates == Updates ? _loaded : null;
-
-    /// <summary>True if <see cref="Checkpoint"/> has evaluation metrics. </summary>
-    internal bool IsEvaluated => Checkpoint?.Evaluation is not null;
+    /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
+    internal bool IsLoaded => _loadedUpdates == Updates;
 
     /// <summary>
     /// Returns the SHA-256 of the state's canonical bytes, in lower-case hexadecimal digits. The canonical bytes are the number of updates (8 bytes,
@@ -89,8 +86,7 @@ public sealed class TrainingReplica : IDisposable
     public void Load(CheckpointFolder checkpoints, string path, string trialHash)
     {
         ArgumentNullException.ThrowIfNull(checkpoints);
-        var checkpoint = checkpoints.Find(path, trialHash);
-        var manifest = checkpoint.Manifest;
+        var manifest = checkpoints.ReadManifest(path, trialHash);
         if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset.Sha256)
         {
             throw new CheckpointException(
@@ -112,7 +108,7 @@ public sealed class TrainingReplica : IDisposable
             throw new CheckpointException(CheckpointFault.Foreign, path, e.Message, e);
         }
 
-        (_loaded, _loadedUpdates) = (checkpoint, Updates);
+        _loadedUpdates = Updates;
         IsInexact =
             manifest.Inexact == true
             || !manifest.HasCurrentArithmetic
@@ -124,6 +120,7 @@ public sealed class TrainingReplica : IDisposable
     public void Reset()
     {
         var beginning = Begin();
+        ReplaceResults(null);
         _state.Dispose();
         (_state, _loadedUpdates, IsInexact) = (beginning, -1, false);
         Recent.Replace([]);
@@ -192,8 +189,19 @@ public sealed class TrainingReplica : IDisposable
     internal ReplicaEvaluation OpenEvaluation(TrialEvaluation evaluation, CancellationToken abort) =>
         _evaluation ??= new ReplicaEvaluation(evaluation, Config, Dataset, Device, abort);
 
+    /// <summary>
+    /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
+    /// computation when it ends, so that a worker can halt or save its state right away.
+    /// </summary>
+    internal void ReplaceResults(CheckpointResults? next)
+    {
+        _results?.Dispose();
+        _results = next;
+    }
+
     public void Dispose()
     {
+        ReplaceResults(null);
         _evaluation?.Dispose();
         _state.Dispose();
         Device.ReleaseMemory();

@@ -56,8 +56,14 @@ public sealed record TrainingRun
     /// <summary>Called on rank 0 every <c>report_every</c> steps, on the training thread. Must not block.</summary>
     public required Action<StepReport> Report { get; init; }
 
-    /// <summary>Called on rank 0, on the writer's thread, when a checkpoint is saved, and again when its evaluation metrics are added.</summary>
+    /// <summary>
+    /// Called on rank 0, on a background thread, when a saved checkpoint has its sample metrics, and again when its evaluation metrics are added.
+    /// A run first calls it for the checkpoints that are already on disk, because an earlier run may not have delivered them.
+    /// </summary>
     public required Action<WrittenCheckpoint> CheckpointWritten { get; init; }
+
+    /// <summary>Called instead of <see cref="CheckpointWritten"/> if a checkpoint can't get its metrics, because it's gone or damaged.</summary>
+    public Action<CheckpointException> CheckpointUnreadable { get; init; } = _ => { };
 
     /// <summary>
     /// Returns true if the run should stop. Called on rank 0 once per update. The answer is sent with the update's sums, so all ranks stop after the

@@ -1,8 +1,7 @@
 using System.Diagnostics;
-using DivCo.Training.Config;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
 
@@ -56,10 +55,10 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         {
             using var ended = new TrainingFolder();
             ended.Run(config with { Steps = step, CheckpointEvery = Steps }, 2);
-            var (expected, actual) = (ended.Written[^1].Manifest, folder.Written[step - 1].Manifest);
+            var (expected, actual) = (ended.Written[^1], folder.Written[step - 1]);
             Assert.Equal(
-                (expected.StateSha256, expected.Metrics["diversity"]),
-                (actual.StateSha256, actual.Metrics["diversity"])
+                (expected.Manifest.StateSha256, expected.Metrics["diversity"]),
+                (actual.Manifest.StateSha256, actual.Metrics["diversity"])
             );
             var picture = $"step-{step:D6}.png";
             Assert.Equal(
@@ -69,28 +68,84 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         }
     }
 
-    /// <summary>The checkpoint thread generates its samples from a copy of the state, while the training changes the original.</summary>
-    [Theory]
-    [InlineData(Norm.Batch)]
-    [InlineData(Norm.None)]
-    public void Samples_of_a_copy_have_the_bits_of_those_of_the_state(Norm norm)
+    /// <summary>The report of the first checkpoint blocks the thread that computes pictures and metrics, until the weights of the third are saved.</summary>
+    [Fact]
+    public void Weights_are_saved_while_earlier_pictures_and_metrics_are_stuck()
     {
-        var config = TestTrials.Config(norm: norm);
-        using var state = new TrainingState(
-            TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu),
-            config.Optimizer
+        using var folder = new TrainingFolder();
+        using var replica = folder.Replica(TestTrials.Config() with { Steps = 3, CheckpointEvery = 1 });
+        var pictures = new List<int>();
+        Ranks.Run(1, communicator =>
+            TrainingLoop.Run(folder.Rank(replica, communicator) with { CheckpointWritten = Block }, default)
         );
-        using var copy = new StateCopy(state);
-        copy.CopyFrom(state);
-        var expected = FixedSamples.Generate(state.Task, state.Task.State, config.Seed);
-        state.Task.State.ToList().ForEach(one => one.Values.Clear());
+        Assert.Equal([1, 2, 3], pictures);
 
-        float[] actual = [];
-        var thread = new Thread(() => actual = FixedSamples.Generate(state.Task, copy.Generating, config.Seed));
-        thread.Start();
-        Assert.True(thread.Join(_timeout));
-        Assert.Equal(expected, actual);
-        Assert.NotEqual(expected, FixedSamples.Generate(state.Task, state.Task.State, config.Seed));
+        void Block(WrittenCheckpoint written)
+        {
+            Assert.True(SpinWait.SpinUntil(() => folder.Checkpoints.ListNames().Count == 3, _timeout));
+            pictures.Add(Directory.GetFiles(folder.Samples).Length);
+        }
+    }
+
+    [Fact]
+    public void The_next_run_completes_every_checkpoint_that_has_only_its_weights()
+    {
+        var config = TestTrials.Config(2) with
+        {
+            Steps = 6,
+            Optimizer = TestTrials.Config().Optimizer with { Average = 0.9 },
+        };
+        using var folder = new TrainingFolder();
+        folder.Run(config, 1);
+        var (expected, pictures) = (folder.Written.ToList(), Pictures());
+        expected.ForEach(checkpoint => File.Delete(Path.Combine(checkpoint.Path, "samples.json")));
+        Directory.Delete(folder.Samples, recursive: true);
+        folder.Written.Clear();
+
+        folder.Run(config, 2, resumeFrom: expected[^1].Name);
+        Assert.Equal(expected.Select(Describe), folder.Written.Select(Describe));
+        Assert.Equal(
+            expected.Select(Describe),
+            folder.Checkpoints.FindIntact(TrainingFolder.TrialHash).Select(Describe)
+        );
+        Assert.Equal(pictures, Pictures());
+
+        // The values are those of the averaged weights in memory, computed here without any file.
+        using var replica = folder.Replica(config, expected[0].Name);
+        var task = replica.State.Task;
+        var images = FixedSamples.Generate(
+            task,
+            replica.State.Generating,
+            config.Seed,
+            TestContext.Current.CancellationToken
+        );
+        Assert.Equal(
+            Diversity.Compute(images, task.PictureConditions.Count, 16),
+            folder.Written[0].Metrics["diversity"]
+        );
+
+        List<byte[]> Pictures() => [.. Directory.GetFiles(folder.Samples).Order().Select(File.ReadAllBytes)];
+
+        static string Describe(WrittenCheckpoint one) => $"{one.ManifestSha256} {string.Join(' ', one.Metrics)}";
+    }
+
+    [Fact]
+    public void A_damaged_checkpoint_without_metrics_is_named_and_not_reported()
+    {
+        using var folder = new TrainingFolder();
+        folder.Run(TestTrials.Config(), 1);
+        var (damaged, last) = (folder.Written[0], folder.Written[1]);
+        File.Delete(Path.Combine(damaged.Path, "samples.json"));
+        File.WriteAllText(Path.Combine(damaged.Path, "weights.safetensors"), "torn");
+        folder.Written.Clear();
+
+        using var replica = folder.Replica(TestTrials.Config(), last.Name);
+        var faults = new List<CheckpointException>();
+        Ranks.Run(1, communicator =>
+            TrainingLoop.Run(folder.Rank(replica, communicator) with { CheckpointUnreadable = faults.Add }, default)
+        );
+        Assert.Equal(CheckpointFault.Damaged, Assert.Single(faults).Fault);
+        Assert.Equal(last.Name, Assert.Single(folder.Written).Name);
     }
 
     /// <summary>Prints measurements for a trial that one CPU thread trains in seconds. Run this test alone.</summary>

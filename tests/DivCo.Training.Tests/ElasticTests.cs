@@ -84,7 +84,7 @@ public sealed class ElasticTests
         );
         foreach (var metric in (string[])["loss_d", "loss_g", "diversity"])
         {
-            Assert.Equal(written.Manifest.Metrics[metric], again.Manifest.Metrics[metric]);
+            Assert.Equal(written.Metrics[metric], again.Metrics[metric]);
         }
     }
 

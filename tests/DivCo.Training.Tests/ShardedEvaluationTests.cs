@@ -70,7 +70,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
     }
 
     [Fact]
-    public void A_quorum_that_breaks_on_the_way_leaves_the_checkpoint_without_figures()
+    public void A_quorum_that_breaks_on_the_way_leaves_the_figures_to_the_next_one()
     {
         using var folder = new TrainingFolder();
         using var replica = folder.Replica(_config);
@@ -91,13 +91,14 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
                     )
                 )
         );
-        Assert.Equal([2, 4], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
-        Assert.Empty(Figures(folder.Written[1]));
+        var saved = folder.Checkpoints.FindIntact(TrainingFolder.TrialHash);
+        Assert.Equal([2, 4], saved.Select(checkpoint => checkpoint.Manifest.Step));
+        Assert.Empty(Figures(saved[1]));
 
         // The same replica continues with the next set of workers.
         Run(folder, replica, epoch: 2);
         Assert.Equal([2, 4, 6], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
-        Assert.NotEmpty(Figures(folder.Written[2]));
+        Assert.Equal([false, true, true], folder.Written.Select(checkpoint => Figures(checkpoint).Count > 0));
 
         bool StopInStepFive()
         {
@@ -116,10 +117,11 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         using var folder = new TrainingFolder();
         using var replica = folder.Replica(_config);
         Run(folder, replica, epoch: 1);
+        var first = folder.Written[^1];
         Run(folder, replica, epoch: 2);
-        Assert.Equal([2, 4, 6, 6], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
-        Assert.Equal(Figures(folder.Written[2]), Figures(folder.Written[3]));
-        Assert.NotEmpty(Figures(folder.Written[3]));
+        Assert.Equal("step-000006-e2", folder.Written[^1].Name);
+        Assert.Equal(Figures(first), Figures(folder.Written[^1]));
+        Assert.NotEmpty(Figures(first));
     }
 
     [Fact]
@@ -151,25 +153,24 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         Assert.Equal([(2, false), (4, false), (4, true), (6, false), (6, true)], told);
     }
 
-    /// <summary>This happens if a process is killed between saving a checkpoint and evaluating it.</summary>
+    /// <summary>This happens if a process is killed after saving a checkpoint, or if the checkpoints come from a trial without an evaluation.</summary>
     [Fact]
-    public void A_checkpoint_that_was_saved_and_not_judged_is_judged_by_the_next_run()
+    public void Checkpoints_that_were_saved_and_not_judged_are_judged_by_the_next_run()
     {
+        using var undisturbed = new TrainingFolder();
+        Run(undisturbed, 1);
         using var folder = new TrainingFolder();
-        Run(folder, 1);
-        var (last, judged) = (folder.Written[2], Figures(folder.Written[2]));
-        File.Delete(Path.Combine(last.Path, "figures.json"));
-        folder.Written.Clear();
-        using var replica = folder.Replica(_config, last.Path);
+        folder.Run(_config, 1);
+        using var replica = folder.Replica(_config, folder.Written[^1].Path);
         Run(folder, replica, epoch: 2);
-        Assert.Equal([last.Name], folder.Written.Select(written => written.Name));
-        Assert.Equal(judged, Figures(folder.Written[0]));
+        Assert.Equal(undisturbed.Written.Select(Figures), folder.Written.Select(Figures));
+        Assert.Equal(folder.Written.Select(written => written.Name), folder.Checkpoints.ListNames());
 
         // A checkpoint that has metrics isn't evaluated again.
-        folder.Written.Clear();
-        using var again = folder.Replica(_config, last.Path);
-        Run(folder, again, epoch: 3);
-        Assert.Empty(folder.Written);
+        var figures = Path.Combine(folder.Written[^1].Path, "figures.json");
+        File.SetLastWriteTimeUtc(figures, DateTime.UnixEpoch);
+        Run(folder, replica, epoch: 3);
+        Assert.Equal(DateTime.UnixEpoch, File.GetLastWriteTimeUtc(figures));
     }
 
     [Fact]

@@ -69,7 +69,7 @@ public sealed class StepTelemetryTests
                         folder.Rank(replica, communicator),
                         replica.State.Task,
                         [],
-                        null
+                        () => TimeSpan.Zero
                     );
                     Measure(telemetry, 1);
                     var before = GC.GetAllocatedBytesForCurrentThread();

@@ -23,7 +23,7 @@ public sealed class TrainingLoopTests
             ["loss_adv", "loss_contra", "loss_d", "loss_g", "samples_per_s"],
             folder.Reports[0].Metrics.Keys.Order(StringComparer.Ordinal)
         );
-        var metrics = folder.Written[^1].Manifest.Metrics;
+        var metrics = folder.Written[^1].Metrics;
         Assert.InRange(metrics["diversity"], 1e-6, 2);
         Assert.Equal(folder.Reports[^1].Metrics["loss_g"], metrics["loss_g"]);
         Assert.Equal(metrics["loss_adv"] + (0.7 * metrics["loss_contra"]), metrics["loss_g"], 1e-6);
@@ -66,10 +66,7 @@ public sealed class TrainingLoopTests
         Assert.Equal(5, outcome.Step);
         Assert.Equal(undisturbed.StateHash, folder.StateHash);
         Assert.Equal(undisturbed.Written[^1].Manifest.WeightsSha256, folder.Written[^1].Manifest.WeightsSha256);
-        Assert.Equal(
-            undisturbed.Written[^1].Manifest.Metrics["diversity"],
-            folder.Written[^1].Manifest.Metrics["diversity"]
-        );
+        Assert.Equal(undisturbed.Written[^1].Metrics["diversity"], folder.Written[^1].Metrics["diversity"]);
     }
 
     [Fact]

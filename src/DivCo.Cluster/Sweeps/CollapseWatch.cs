@@ -32,7 +32,7 @@ public sealed record CollapseWatch
     internal CollapseWatch Add(IReadOnlyList<CheckpointEntry> proposals, TrialSpec trial)
     {
         var watch = this;
-        foreach (var proposal in proposals.OrderBy(proposal => proposal.Step))
+        foreach (var proposal in proposals.Where(proposal => proposal.HasMetrics).OrderBy(proposal => proposal.Step))
         {
             if (watch.Found is null && (watch.Window.Count == 0 || proposal.Step > watch.Window[^1].Step))
             {

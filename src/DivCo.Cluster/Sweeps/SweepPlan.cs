@@ -409,8 +409,8 @@ internal static class SweepPlan
         || before.Collapse != after.Collapse
         || before.Checkpoints.Count != after.Checkpoints.Count
         || before.Checkpoints.LastOrDefault()?.Name != after.Checkpoints.LastOrDefault()?.Name
-        // The evaluation adds metrics to the last checkpoint after the checkpoint was reported.
-        || before.Checkpoints.LastOrDefault()?.Metrics.Count != after.Checkpoints.LastOrDefault()?.Metrics.Count;
+        // A checkpoint may get more metrics after it was reported.
+        || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 
     /// <summary>
     /// Adds the metric values of new checkpoints to the known ones. If the trial repeats
@@ -425,7 +425,8 @@ internal static class SweepPlan
         var metrics = TrialScores.MetricsOf(spec);
         var news = proposals
             .Where(proposal =>
-                metrics.All(metric => proposal.Metrics.ContainsKey(metric.Name))
+                proposal.HasMetrics
+                && metrics.All(metric => proposal.Metrics.ContainsKey(metric.Name))
                 && (known.Count == 0 || proposal.Step > known[^1].Step)
             )
             .OrderBy(proposal => proposal.Step)

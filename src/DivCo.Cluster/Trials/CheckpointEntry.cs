@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;
@@ -33,13 +35,29 @@ public sealed record CheckpointEntry(
     [Id(320)]
     public bool HasOnlyMetrics { get; init; }
 
-    /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more results of its evaluation.</summary>
+    /// <summary>
+    /// False if the checkpoint was found on disk before it got the metrics of its sample images. A trial can resume from it, but no rule may judge or
+    /// drop it yet. The trial's next run computes the metrics and reports the checkpoint again.
+    /// </summary>
+    [Id(321)]
+    public bool HasMetrics { get; init; } = true;
+
+    /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
+    public bool AwaitsMetrics(TrialSpec trial)
+    {
+        var isDue =
+            trial.Evaluation is { Every: > 0 } evaluation && (Step == trial.Steps || Step % evaluation.Every == 0);
+        return !HasMetrics || (isDue && LeftOut is null && !Metrics.Keys.Any(MetricNames.IsEvaluated));
+    }
+
+    /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>
     public bool Completes(CheckpointEntry known) =>
         known.Name == Name && (Metrics.Count > known.Metrics.Count || (LeftOut is not null && known.LeftOut is null));
 
-    /// <summary>Returns true if the ledger, the sweep's list of kept checkpoints, already has this checkpoint or a newer one.</summary>
+    /// <summary>Returns true if the ledger, the sweep's list of kept checkpoints, already has this checkpoint with these metrics, or a newer one.</summary>
     public bool IsStale(IEnumerable<CheckpointEntry> ledger) =>
-        ledger.Any(known => !Completes(known) && (known.Epoch > Epoch || (known.Epoch == Epoch && known.Step >= Step)));
+        !ledger.Any(Completes)
+        && ledger.Any(known => known.Epoch > Epoch || (known.Epoch == Epoch && known.Step >= Step));
 
     internal static CheckpointEntry From(WrittenCheckpoint written) =>
         new(
@@ -54,6 +72,7 @@ public sealed record CheckpointEntry(
             written.Manifest.WrittenAt
         )
         {
+            HasMetrics = written.HasSampleMetrics,
             LeftOut = written.Evaluation is { LeftOut.Count: > 0 } figures ? Describe(figures.LeftOut) : null,
         };
 

@@ -183,6 +183,8 @@ internal sealed class DeviceTrial(
                 NotEvaluated = _notEvaluated,
                 Report = reports.EnqueueStep,
                 CheckpointWritten = reports.EnqueueCheckpoint,
+                CheckpointUnreadable = e =>
+                    log.LogWarning("{Trial}: a checkpoint gets no metrics: {Message}", ticket.TrialId, e.Message),
                 Output = _output,
                 StopRequested = stopRequested,
                 EndsAfter = options.StopAfterStep,

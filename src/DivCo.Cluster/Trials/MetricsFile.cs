@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Trials;
 /// <summary>
 /// The file metrics.jsonl of one trial. It has a line for every report of losses and for every checkpoint, in their order of arrival. A
 /// full disk or a killed process may leave a partial last line. Readers ignore it, and the next write replaces it. A report that is sent
-/// twice, for example because a response was lost, is written only once. Only the end of the file is read, so its length doesn't matter.
+/// twice, for example because a response was lost, is written only once.
 /// </summary>
 /// <remarks>
 /// If a silo is cut off from the others, two silos may lead the same trial for a while. So before a grain lets workers train, it replaces the
@@ -24,6 +24,9 @@ internal sealed class MetricsFile(string path)
     /// reports. A metric that none of them contains isn't shown until its next report.
     /// </summary>
     private const int TailBytes = 4 << 20;
+
+    /// <summary>Bytes that only the line of a checkpoint contains. Searching for them is much faster than parsing every line.</summary>
+    private static readonly byte[] _checkpointMark = Encoding.UTF8.GetBytes($"\"{MetricNames.Diversity}\":");
 
     private SafeFileHandle? _file;
 
@@ -64,6 +67,20 @@ internal sealed class MetricsFile(string path)
 
             return latest;
         });
+
+    /// <summary>Returns the number of metrics in the fullest line of each checkpoint, by step. Reads the whole file.</summary>
+    public Task<Dictionary<int, int>> CountCheckpointMetrics()
+    {
+        var file = _file ??= Open();
+        return Task.Run(() =>
+            ReadLinesBackwards(file)
+                .Where(line => line.Bytes.AsSpan().IndexOf(_checkpointMark) >= 0)
+                .Select(line => MetricsLine.Parse(line.Bytes))
+                .OfType<MetricsLine>()
+                .GroupBy(line => line.Step, line => line.Metrics.Count)
+                .ToDictionary(step => step.Key, step => step.Max())
+        );
+    }
 
     /// <exception cref="IOException">The line can't be written now. The caller may try again.</exception>
     /// <exception cref="UnauthorizedAccessException">The line can't be written now. The caller may try again.</exception>

@@ -20,7 +20,6 @@ internal sealed class ReportSender : IDisposable
     /// </summary>
     private const int MostPerCall = 256;
     private static readonly TimeSpan _retryAfter = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan _deadline = TimeSpan.FromMinutes(2);
 
     private readonly Channel<StepReport> _losses = Channel.CreateUnbounded<StepReport>();
     private readonly Channel<CheckpointEntry> _checkpoints = Channel.CreateUnbounded<CheckpointEntry>();
@@ -32,9 +31,6 @@ internal sealed class ReportSender : IDisposable
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly Task _pump;
-
-    /// <summary>True if the last attempt failed because Redis is unreachable.</summary>
-    private volatile bool _isRedisDown;
 
     public ReportSender(
         ITrialReports trial,
@@ -89,22 +85,13 @@ internal sealed class ReportSender : IDisposable
         _checkpoints.Writer.TryWrite(CheckpointEntry.From(written));
 
     /// <summary>Waits until the grain has accepted or rejected all reports.</summary>
-    /// <exception cref="TimeoutException">The grain did not respond for two minutes, although Redis is reachable.</exception>
     public void Flush(CancellationToken abort)
     {
         Complete();
-        _output.WaitForWriter(() =>
-        {
-            while (!_pump.Wait(_deadline, abort))
-            {
-                if (!_isRedisDown)
-                {
-                    throw new TimeoutException(
-                        $"{_trialId} did not accept the last reports of quorum {_epoch} within {_deadline}."
-                    );
-                }
-            }
-        });
+        _output.WaitForWriter(
+            timeout => _pump.Wait(timeout, abort),
+            "cannot record its last reports, because the server that leads it doesn't answer"
+        );
     }
 
     public void Dispose()
@@ -154,7 +141,6 @@ internal sealed class ReportSender : IDisposable
             try
             {
                 var obstacle = await report();
-                _isRedisDown = false;
                 if (obstacle is null)
                 {
                     break;
@@ -165,8 +151,9 @@ internal sealed class ReportSender : IDisposable
             }
             catch (Exception e)
             {
-                _isRedisDown = Obstacle.FromException(e) is { IsRedis: true };
-                _log.LogWarning(
+                // Log the first attempt, and then about one in a minute.
+                _log.Log(
+                    attempts % 240 == 1 ? LogLevel.Warning : LogLevel.Debug,
                     "{Trial}: cannot send the reports of quorum {Epoch} to the trial, retrying: {Message}",
                     _trialId,
                     _epoch,

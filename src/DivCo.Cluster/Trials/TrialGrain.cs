@@ -123,24 +123,20 @@ internal sealed class TrialGrain(
             return null;
         }
 
-        // Write the metrics to metrics.jsonl before the checkpoint is saved in the trial's record. In the other order, a failed write
-        // could lose the metrics: the worker repeats its call, but a call does nothing if the record already has the checkpoint.
-        var obstacle = State.Proposals.Any(known => known.Name == checkpoint.Name && !checkpoint.Completes(known))
-            ? null
-            : await Obstacle.TryWrite(
-                async () =>
-                {
-                    await _metrics.Add(epoch, checkpoint);
-                    await Write(
-                        State with
-                        {
-                            Proposals = [.. State.Proposals.Where(known => known.Name != checkpoint.Name), checkpoint],
-                            WasInterrupted = false,
-                        }
-                    );
-                },
-                log
-            );
+        if (checkpoint.Name == State.Start?.Name)
+        {
+            return null;
+        }
+
+        // Each quorum reports all checkpoints on disk. Either metrics.jsonl or the record may have one already, so check them separately.
+        var obstacle = await Obstacle.TryWrite(
+            async () =>
+            {
+                await _metrics.Add(epoch, checkpoint);
+                await Write(TrialLifecycle.AddProposal(State, checkpoint));
+            },
+            log
+        );
         // Notify the sweep of every checkpoint except the last. After its last
         // checkpoint, the trial ends immediately, and that notifies the sweep anyway.
         (

@@ -100,6 +100,25 @@ internal static class TrialLifecycle
     public static bool AcceptsReports(TrialState state, uint epoch) =>
         epoch == state.Quorum.Epoch && state.Quorum.Phase != QuorumPhase.Idle && !state.Phase.HasEnded();
 
+    /// <summary>Adds a checkpoint that a worker reports, or its new metrics. Returns the same state object if the report has nothing new.</summary>
+    public static TrialState AddProposal(TrialState state, CheckpointEntry checkpoint)
+    {
+        if (
+            checkpoint.IsStale(state.Order!.Checkpoints)
+            || state.Proposals.Any(known => known.Name == checkpoint.Name && !checkpoint.Completes(known))
+        )
+        {
+            return state;
+        }
+
+        var proposals = state.Proposals.Where(known => known.Name != checkpoint.Name).Append(checkpoint);
+        return state with
+        {
+            Proposals = [.. proposals.OrderBy(entry => (entry.Epoch, entry.Step))],
+            WasInterrupted = state.WasInterrupted && checkpoint.Epoch < state.Quorum.Epoch,
+        };
+    }
+
     /// <summary>Returns true if the trial hasn't started yet and may reuse the results of an earlier one instead of training.</summary>
     public static bool MayReuseResults(TrialState state) =>
         state is { Phase: TrialPhase.Queued, StartedAt: null, Reused: null, Order: { Stop: false, Fresh: false } order }

@@ -9,8 +9,10 @@ internal sealed class TrialMetrics
     private readonly MetricsFile _file;
     private readonly TimeProvider _time;
     private LatestMetrics _latest = new();
-    private CheckpointEntry? _checkpoint;
     private uint _truncatedFor;
+
+    /// <summary>For each step, the number of metrics that the file has of its checkpoint. Null until it's needed.</summary>
+    private Dictionary<int, int>? _checkpoints;
 
     private TrialMetrics(TrialId id, MetricsFile file, TimeProvider time)
     {
@@ -51,15 +53,14 @@ internal sealed class TrialMetrics
         }
     }
 
-    /// <summary>
-    /// Adds the metrics of a checkpoint. Does nothing if they were added before, unless the evaluation has found more metrics since.
-    /// </summary>
+    /// <summary>Adds the metrics of a checkpoint, unless the file has them already, or the checkpoint still waits for them.</summary>
     public async Task Add(uint epoch, CheckpointEntry checkpoint)
     {
-        if (_checkpoint is not { } known || known.Name != checkpoint.Name || checkpoint.Completes(known))
+        var known = _checkpoints ??= await _file.CountCheckpointMetrics();
+        if (checkpoint.HasMetrics && checkpoint.Metrics.Count > known.GetValueOrDefault(checkpoint.Step))
         {
             await Add(epoch, checkpoint.Step, checkpoint.Metrics);
-            _checkpoint = checkpoint;
+            known[checkpoint.Step] = checkpoint.Metrics.Count;
         }
     }
 
@@ -67,7 +68,7 @@ internal sealed class TrialMetrics
     public async Task StartWith(IEnumerable<MetricsLine> lines)
     {
         await _file.TruncateAfter(0);
-        _latest = new LatestMetrics();
+        (_latest, _checkpoints) = (new LatestMetrics(), null);
         foreach (var line in lines)
         {
             await _file.Append(_id, line.Epoch, line.Step, line.Metrics, line.At ?? _time.GetUtcNow());
@@ -89,7 +90,7 @@ internal sealed class TrialMetrics
         }
 
         await _file.TruncateAfter((int)(source.Commit.Updates / updatesPerStep));
-        _truncatedFor = now.Epoch;
+        (_truncatedFor, _checkpoints) = (now.Epoch, null);
         _latest = await _file.ReadLatest();
         BumpRevision();
     }

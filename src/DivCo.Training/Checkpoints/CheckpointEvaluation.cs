@@ -5,7 +5,8 @@ namespace DivCo.Training.Checkpoints;
 
 /// <summary>
 /// Results of an evaluation, stored as <c>figures.json</c> in the checkpoint's folder. The evaluation runs after the checkpoint is saved,
-/// so this file may appear minutes after the manifest, or never.
+/// so this file may appear minutes after the manifest, or never. The metrics of the checkpoint's sample images are in
+/// <c>samples.json</c>, which has the same format.
 /// </summary>
 /// <param name="ManifestSha256">SHA-256 of the evaluated checkpoint's manifest.</param>
 /// <param name="Metrics">Values by metric name.</param>
@@ -21,6 +22,9 @@ public sealed record CheckpointEvaluation(
     /// <summary>Name of the file in the checkpoint's folder.</summary>
     public const string FileName = "figures.json";
 
+    /// <summary>Name of the file with the metrics of the sample images.</summary>
+    public const string SamplesFileName = "samples.json";
+
     private const int MaxBytes = 1 << 20;
 
     private static readonly JsonSerializerOptions _json = new()
@@ -34,9 +38,9 @@ public sealed record CheckpointEvaluation(
     internal byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Reads the results for a checkpoint. Null if there are none, or if the file is damaged or belongs to another checkpoint.</summary>
-    internal static CheckpointEvaluation? Read(string folder, string manifestSha256)
+    internal static CheckpointEvaluation? Read(string folder, string manifestSha256, string name = FileName)
     {
-        var file = new FileInfo(Path.Combine(folder, FileName));
+        var file = new FileInfo(Path.Combine(folder, name));
         try
         {
             return

@@ -4,9 +4,9 @@ namespace DivCo.Training.Checkpoints;
 
 /// <summary>
 /// The checkpoints of one trial. Each is a folder such as <c>ROOT/step-000200-e8/</c>, for step 200 and quorum epoch 8. The epoch increases whenever
-/// the trial's workers change. The folder has weights.safetensors, optimizer.safetensors, trial.json and manifest.json, which never change. An
-/// evaluation adds figures.json. A new checkpoint is written to a temporary folder, with the manifest as the last file. After everything is flushed
-/// to disk, the folder gets its final name. So a checkpoint is either complete or absent, even if the process is killed.
+/// the trial's workers change. The folder has weights.safetensors, optimizer.safetensors, trial.json and manifest.json, which never change. Its
+/// metrics follow in samples.json and figures.json. A new checkpoint is written to a temporary folder, with the manifest as the last file. After
+/// everything is flushed to disk, the folder gets its final name. So a checkpoint is either complete or absent, even if the process is killed.
 /// </summary>
 /// <param name="root">Folder of the checkpoints, created with the first one.</param>
 /// <param name="clock">Clock for written_at. Null for the system clock.</param>
@@ -72,28 +72,29 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         string? testSha256 = null
     )
     {
-        ArgumentNullException.ThrowIfNull(checkpoint);
         var figures = new CheckpointEvaluation(checkpoint.ManifestSha256, metrics, leftOut, testSha256);
-        string path = Path.Combine(checkpoint.Path, CheckpointEvaluation.FileName);
-        try
-        {
-            File.Delete(path + ".next"); // left by a failed attempt
-            DurableFiles.Write(path + ".next", file => file.Write(figures.Encode()));
-            File.Move(path + ".next", path, overwrite: true);
-        }
-        catch (DirectoryNotFoundException)
-        {
-            // The checkpoint was deleted in the meantime.
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be written: {e.Message}", e);
-        }
+        WriteBeside(checkpoint, CheckpointEvaluation.FileName, figures);
+        return checkpoint with { Evaluation = figures };
+    }
 
-        return checkpoint with
-        {
-            Evaluation = figures,
-        };
+    /// <summary>Adds the metrics of its sample images to a checkpoint.</summary>
+    /// <exception cref="CheckpointException">The file system reported an error; it's safe to retry.</exception>
+    public static WrittenCheckpoint AddSampleMetrics(
+        WrittenCheckpoint checkpoint,
+        IReadOnlyDictionary<string, double> metrics
+    )
+    {
+        var samples = new CheckpointEvaluation(checkpoint.ManifestSha256, metrics, new Dictionary<string, string>());
+        WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples);
+        return checkpoint with { Samples = samples };
+    }
+
+    /// <summary>Loads and verifies the weights that generate a checkpoint's images: see <see cref="TrainingSnapshot.AveragedWeights"/>.</summary>
+    /// <exception cref="CheckpointException">The file is missing or damaged. The message names the file and the reason.</exception>
+    internal static IReadOnlyList<TensorRecord> LoadAveragedWeights(WrittenCheckpoint checkpoint)
+    {
+        var weights = CheckpointReader.ReadTensors(checkpoint.Path, CheckpointReader.WeightsFile, checkpoint.Manifest);
+        return new TrainingSnapshot(checkpoint.Manifest.Step, weights, []).AveragedWeights;
     }
 
     /// <summary>Copies the state of another trial's checkpoint to this trial, which continues from it.</summary>
@@ -182,6 +183,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
             WrittenCheckpoint shared = unfinished.TryPublish(final)
                 ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
                 : Existing(final, manifest);
+            shared = found.Samples is { } samples ? AddSampleMetrics(shared, samples.Metrics) : shared;
             return withFigures && found.Evaluation is { } figures
                 ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256)
                 : shared;
@@ -231,18 +233,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         {
             try
             {
-                string path = PathOf(name);
-                (CheckpointManifest manifest, string sha256) = CheckpointReader.ReadManifest(
-                    path,
-                    trialHash,
-                    manifestSha256: null
-                );
-                whole.Add(
-                    new WrittenCheckpoint(name, path, sha256, Verify(path, trialHash, sha256))
-                    {
-                        Evaluation = CheckpointEvaluation.Read(path, sha256),
-                    }
-                );
+                WrittenCheckpoint found = Find(name, trialHash);
+                Verify(name, trialHash, found.ManifestSha256);
+                whole.Add(found);
             }
             catch (CheckpointException)
             {
@@ -264,7 +257,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     public CheckpointManifest ReadManifest(string path, string trialHash) =>
         CheckpointReader.ReadManifest(PathOf(path), trialHash, manifestSha256: null).Manifest;
 
-    /// <summary>Finds a checkpoint and its evaluation results, with the same checks as <see cref="ReadManifest"/>.</summary>
+    /// <summary>Finds a checkpoint and its metrics, with the same checks as <see cref="ReadManifest"/>.</summary>
     /// <inheritdoc cref="ReadManifest"/>
     public WrittenCheckpoint Find(string path, string trialHash)
     {
@@ -276,6 +269,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         );
         return new WrittenCheckpoint(Path.GetFileName(folder), folder, sha256, manifest)
         {
+            Samples = CheckpointEvaluation.Read(folder, sha256, CheckpointEvaluation.SamplesFileName),
             Evaluation = CheckpointEvaluation.Read(folder, sha256),
         };
     }
@@ -346,6 +340,25 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         if (Directory.Exists(Root))
         {
             UnfinishedFolder.RemoveAbandoned(Root);
+        }
+    }
+
+    private static void WriteBeside(WrittenCheckpoint checkpoint, string name, CheckpointEvaluation results)
+    {
+        string path = Path.Combine(checkpoint.Path, name);
+        try
+        {
+            File.Delete(path + ".next"); // left by a failed attempt
+            DurableFiles.Write(path + ".next", file => file.Write(results.Encode()));
+            File.Move(path + ".next", path, overwrite: true);
+        }
+        catch (DirectoryNotFoundException)
+        {
+            // The checkpoint was deleted in the meantime.
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be written: {e.Message}", e);
         }
     }
 

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Checkpoints;
@@ -168,11 +169,18 @@ public sealed record WrittenCheckpoint(string Name, string Path, string Manifest
     /// <summary>Results of an evaluation. Null if the checkpoint wasn't evaluated, or if the evaluation hasn't finished.</summary>
     public CheckpointEvaluation? Evaluation { get; init; }
 
-    /// <summary>Metrics from the manifest and from the evaluation.</summary>
+    /// <summary>Metrics of the checkpoint's sample images. Null if they haven't been computed yet.</summary>
+    public CheckpointEvaluation? Samples { get; init; }
+
+    /// <summary>True if the checkpoint has the metrics of its sample images. A copy of another trial's checkpoint has them in its manifest.</summary>
+    public bool HasSampleMetrics => Metrics.ContainsKey(MetricNames.Diversity);
+
+    /// <summary>Metrics from the manifest, the sample images and the evaluation.</summary>
     public IReadOnlyDictionary<string, double> Metrics =>
         new SortedDictionary<string, double>(
             Manifest
-                .Metrics.Concat(Evaluation?.Metrics ?? new Dictionary<string, double>())
+                .Metrics.Concat(Samples?.Metrics ?? new Dictionary<string, double>())
+                .Concat(Evaluation?.Metrics ?? new Dictionary<string, double>())
                 .DistinctBy(metric => metric.Key)
                 .ToDictionary(),
             StringComparer.Ordinal

@@ -10,11 +10,11 @@ public sealed class OutputGate
 {
     private static readonly TimeSpan _firstPause = TimeSpan.FromSeconds(0.5);
     private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<object, string> _obstacles = [];
     private TaskCompletionSource _open = CreateCompletedSource();
-    private int _closures;
 
     /// <summary>Output that can't be written, and the reason. Null while the gate is open.</summary>
     public string? Obstacle
@@ -43,7 +43,6 @@ public sealed class OutputGate
     {
         lock (_lock)
         {
-            _closures++;
             _obstacles[writer] = obstacle;
             if (_open.Task.IsCompleted)
             {
@@ -79,28 +78,23 @@ public sealed class OutputGate
         Waited += Stopwatch.GetElapsedTime(start);
     }
 
-    /// <summary>Waits for a writer. If the wait times out while the gate is closed, waits again.</summary>
-    /// <param name="wait">
-    /// Waits for the writer. Throws <see cref="TimeoutException"/> if the writer takes too long. It may be called several times.
-    /// </param>
-    public void WaitForWriter(Action wait)
+    /// <summary>
+    /// Waits for a writer, however long it takes. After two minutes, the gate closes until the writer is done, so that users see the problem.
+    /// </summary>
+    /// <param name="wait">Waits for the writer, at most for the given time. Returns false if the time ran out.</param>
+    /// <param name="obstacle">Output that can't be written, and the reason.</param>
+    public void WaitForWriter(Func<TimeSpan, bool> wait, string obstacle)
     {
-        while (true)
+        try
         {
-            var closuresBefore = Closures;
-            try
+            while (!wait(_patience))
             {
-                wait();
-                return;
+                Close(wait, obstacle);
             }
-            catch (TimeoutException)
-            {
-                var wasBlocked = Obstacle is not null || Closures != closuresBefore;
-                if (!wasBlocked)
-                {
-                    throw;
-                }
-            }
+        }
+        finally
+        {
+            Open(wait);
         }
     }
 
@@ -129,17 +123,6 @@ public sealed class OutputGate
         finally
         {
             Open(writer);
-        }
-    }
-
-    private int Closures
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _closures;
-            }
         }
     }
 

@@ -134,13 +134,14 @@ internal static class FixedSamples
 
     /// <param name="state">The task's state, or a copy of it.</param>
     /// <returns>[picture conditions, 16, C, H, W] in [-1, 1].</returns>
-    public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed)
+    public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed, CancellationToken abort)
     {
         var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
         float[] images = [];
         var conditions = task.PictureConditions;
         for (var row = 0; row < conditions.Count; row++)
         {
+            abort.ThrowIfCancellationRequested();
             using var scope = NewDisposeScope();
             var latents = new HostTensor<float>(PerCondition, task.LatentDim);
             for (var i = 0; i < PerCondition; i++)

@@ -115,22 +115,20 @@ public sealed class OutputGateTests
     }
 
     [Fact]
-    public void A_call_that_times_out_while_the_gate_is_closed_is_retried()
+    public void A_slow_writer_closes_the_gate_and_is_never_given_up()
     {
         var gate = new OutputGate();
-        var calls = 0;
-        gate.WaitForWriter(() =>
-        {
-            if (++calls == 1)
+        List<string?> obstacles = [];
+        gate.WaitForWriter(
+            _ =>
             {
-                // Simulate another writer that closes and reopens the gate during this call. The call must then be repeated.
-                gate.Close(this, "cannot write");
-                gate.Open(this);
-                throw new TimeoutException();
-            }
-        });
-        Assert.Equal(2, calls);
-        Assert.Throws<TimeoutException>(() => gate.WaitForWriter(() => throw new TimeoutException()));
+                obstacles.Add(gate.Obstacle);
+                return obstacles.Count == 3;
+            },
+            "slow"
+        );
+        Assert.Equal([null, "slow", "slow"], obstacles);
+        Assert.Null(gate.Obstacle);
     }
 
     private static async Task<string> Obstacle(OutputGate output)

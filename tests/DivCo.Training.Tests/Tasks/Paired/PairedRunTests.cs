@@ -72,7 +72,7 @@ public sealed class PairedRunTests(ITestOutputHelper output)
         Assert.All(folder.Reports, report =>
             Assert.All(_losses, loss => Assert.True(double.IsFinite(report.Metrics[loss])))
         );
-        Assert.True(folder.Written[^1].Manifest.Metrics["diversity"] >= 0);
+        Assert.True(folder.Written[^1].Metrics["diversity"] >= 0);
     }
 
     private static string Train(TrainingConfig config, int workers, ActivationMemory memory)

@@ -1,0 +1,179 @@
+using System.Diagnostics;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Export;
+using DivCo.Training.Tasks;
+using DivCo.Training.Torch;
+using Figures = (
+    System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
+    System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut
+);
+
+namespace DivCo.Training;
+
+/// <summary>
+/// Adds results to saved checkpoints and reports them: a picture of sample images, the metrics of these samples, and an evaluation. It runs on rank 0,
+/// on a thread of its own, and reads the weights from disk. So the results are the same whether this run saved the checkpoint or an earlier one did.
+/// </summary>
+/// <remarks>
+/// Checkpoints are reported in the order of the calls, and never without their sample metrics. So a sweep's decisions don't depend on failures.
+/// </remarks>
+internal sealed class CheckpointResults(TrainingRun run) : IDisposable
+{
+    /// <summary>Number of unfinished jobs above which the training waits, so that checkpoints don't pile up on disk.</summary>
+    public const int Backlog = 2;
+
+    private readonly JobThread _thread = new("checkpoint results");
+    private readonly CancellationTokenSource _leaving = new();
+    private readonly GanTask _task = run.Replica.State.Task;
+    private EnergyDistance? _energy;
+    private FlatTensors[]? _weights;
+
+    /// <summary>Total time that the training thread has spent in <see cref="Wait"/>.</summary>
+    public TimeSpan Waited { get; private set; }
+
+    /// <summary>Adds the picture and the sample metrics to a checkpoint if it lacks them, and reports the checkpoint.</summary>
+    /// <param name="saved">Completes when the checkpoint is on disk.</param>
+    /// <returns>The checkpoint with these results.</returns>
+    public Task<WrittenCheckpoint?> AddSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint =>
+        {
+            if (!checkpoint.HasSampleMetrics || !File.Exists(PicturePath(checkpoint)))
+            {
+                checkpoint = WriteSamples(checkpoint);
+            }
+
+            return run.NotEvaluated is { } reason && checkpoint.Evaluation is null
+                ? WriteEvaluation(
+                    checkpoint,
+                    (new Dictionary<string, double>(), new Dictionary<string, string> { ["evaluation"] = reason })
+                )
+                : checkpoint;
+        });
+
+    /// <summary>Adds the metrics of an evaluation to a checkpoint, and reports the checkpoint again.</summary>
+    /// <param name="sampled">The result of <see cref="AddSamples"/>.</param>
+    /// <param name="compute">Computes the metrics, on the thread of this class.</param>
+    public void AddEvaluation(
+        Task<WrittenCheckpoint?> sampled,
+        Func<WrittenCheckpoint, CancellationToken, Figures> compute
+    ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
+
+    /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. There is no timeout: large networks need minutes on a CPU.</summary>
+    public void Wait(int unfinished, CancellationToken abort)
+    {
+        var start = Stopwatch.GetTimestamp();
+        _thread.Wait(unfinished, Timeout.InfiniteTimeSpan, abort);
+        Waited += Stopwatch.GetElapsedTime(start);
+    }
+
+    /// <summary>Cancels all jobs, without waiting for the running one. The next run computes what's missing.</summary>
+    public void Cancel() => _leaving.Cancel();
+
+    /// <summary>Cancels all jobs, and waits until the running one no longer uses the replica.</summary>
+    public void Dispose()
+    {
+        Cancel();
+        _thread.Dispose();
+        _leaving.Dispose();
+        Array.ForEach(_weights ?? [], tensors => tensors.Dispose());
+    }
+
+    /// <summary>Copies the weights that generate a checkpoint's images from disk into <paramref name="tensors"/>.</summary>
+    public static void Load(WrittenCheckpoint checkpoint, IEnumerable<FlatTensors> tensors)
+    {
+        var state = new CanonicalState(tensors.Select(group => (group, "")));
+        state.Assign(state.Match(CheckpointFolder.LoadAveragedWeights(checkpoint)));
+    }
+
+    /// <summary>Queues a job that adds a result. It returns null if the checkpoint is gone or damaged.</summary>
+    private Task<WrittenCheckpoint?> Enqueue(
+        Task<WrittenCheckpoint?> before,
+        Func<WrittenCheckpoint, WrittenCheckpoint> add
+    ) =>
+        _thread.Enqueue(() =>
+        {
+            _leaving.Token.ThrowIfCancellationRequested();
+            if (before.WaitAsync(_leaving.Token).GetAwaiter().GetResult() is not { } checkpoint)
+            {
+                return null;
+            }
+
+            try
+            {
+                TorchRuntime.EnterThread();
+                checkpoint = run.Output.WriteWithRetry(() => add(checkpoint), _leaving.Token);
+            }
+            catch (CheckpointException e) when (e.Fault is CheckpointFault.Missing or CheckpointFault.Damaged)
+            {
+                run.CheckpointUnreadable(e);
+                return null;
+            }
+
+            run.CheckpointWritten(checkpoint);
+            return checkpoint;
+        });
+
+    private WrittenCheckpoint WriteEvaluation(WrittenCheckpoint checkpoint, Figures figures) =>
+        Write(() =>
+            CheckpointFolder.AddEvaluation(checkpoint, figures.Metrics, figures.LeftOut, run.Evaluation?.Test.Sha256)
+        );
+
+    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
+    {
+        _weights ??= [.. _task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device))];
+        _energy ??= EnergyDistance.For(run.Replica.Dataset, _task.PictureConditions);
+        Load(checkpoint, _weights);
+        var images = FixedSamples.Generate(_task, _weights, run.Replica.Config.Seed, _leaving.Token);
+        var rows = _task.PictureConditions.Count;
+        var metrics = new Dictionary<string, double>
+        {
+            [StepMetrics.EnergyDistance] = _energy.Compute(images),
+            [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
+            [StepMetrics.SampleVariance] = SampleVariance.Minimum(images, rows, FixedSamples.PerCondition),
+        };
+        var png = EncodePicture(images);
+        return Write(() =>
+        {
+            WritePicture(PicturePath(checkpoint), png);
+            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics);
+        });
+    }
+
+    /// <summary>Writes a result unless the run has ended. If the disk is full, retries only the write, not the computation.</summary>
+    private WrittenCheckpoint Write(Func<WrittenCheckpoint> write)
+    {
+        _leaving.Token.ThrowIfCancellationRequested();
+        return run.Output.WriteWithRetry(write, _leaving.Token);
+    }
+
+    private string PicturePath(WrittenCheckpoint checkpoint) =>
+        Path.Combine(run.SamplesFolder, $"step-{checkpoint.Manifest.Step:D6}.png");
+
+    private byte[] EncodePicture(float[] images)
+    {
+        var model = run.Replica.Config.Model;
+        var (rows, columns, values) = SamplePicture.Arrange(_task, images);
+        return SampleGrid.EncodePng(values, rows, columns, model.Channels, model.ImageSize, GetRowNames());
+    }
+
+    /// <summary>Returns the class names of the picture's rows. Null if the conditions are images.</summary>
+    private IEnumerable<string>? GetRowNames() =>
+        run.Replica.Dataset is LabelledImages { ClassNames: var names }
+            ? _task.PictureConditions.Select(condition => SampleGrid.Label(names[condition], condition))
+            : null;
+
+    private void WritePicture(string path, byte[] png)
+    {
+        try
+        {
+            Directory.CreateDirectory(run.SamplesFolder);
+            File.WriteAllBytes(path + ".tmp", png);
+            File.Move(path + ".tmp", path, overwrite: true);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be written: {e.Message}", e);
+        }
+    }
+}
