@@ -30,6 +30,12 @@ public static class Login
     public static CallInvoker WithToken(this CallInvoker api, string token) =>
         api.Intercept(headers =>
         {
+            if (token.Length > MaxToken || token.Any(letter => letter is < ' ' or > '~'))
+            {
+                var reason = $"A token has at most {MaxToken} printable ASCII characters.";
+                throw new RpcException(new Status(StatusCode.Unauthenticated, reason));
+            }
+
             headers.Add("authorization", $"Bearer {token}");
             return headers;
         });
@@ -54,7 +60,7 @@ public static class Login
         );
         board.MapPost("login", async (HttpContext call) =>
         {
-            var form = await call.Request.ReadFormAsync(call.RequestAborted);
+            var form = await Routes.ReadForm(call);
             var (token, to) = (form["token"].ToString().Trim(), form["to"].ToString());
             if (form["key"].ToString() is { Length: > 0 } key)
             {
@@ -65,9 +71,7 @@ public static class Login
             try
             {
                 await (await Api.BindAsync(call))!.ListDevices();
-                return token.Length <= MaxToken
-                    ? await StartSession(call, token, to)
-                    : await ShowLoginPage(call, $"A token has at most {MaxToken} characters.", to);
+                return await StartSession(call, token, to);
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
             {
@@ -134,8 +138,8 @@ public static class Login
     internal static bool IsFromHere(HttpRequest request) =>
         HeaderOf(request) is not null
         || Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out var origin)
-            && origin.Authority
-                == new UriBuilder(origin.Scheme, request.Host.Host, request.Host.Port ?? -1).Uri.Authority;
+            && Uri.TryCreate($"{origin.Scheme}://{request.Host}", UriKind.Absolute, out var here)
+            && origin.Authority == here.Authority;
 
     /// <summary>Returns whether a page of another site, or of another port on this machine, caused the request.</summary>
     private static bool IsFromElsewhere(HttpRequest request) =>

@@ -81,6 +81,26 @@ public static class Routes
         return Results.Redirect($"../{id.Split('/')[^1]}");
     }
 
+    /// <exception cref="RpcException">The request has no valid form.</exception>
+    internal static async Task<IFormCollection> ReadForm(HttpContext call)
+    {
+        try
+        {
+            return await call.Request.ReadFormAsync(call.RequestAborted);
+        }
+        catch (Exception e)
+            when (e
+                    is InvalidOperationException
+                        or InvalidDataException
+                        or NotSupportedException
+                        or IOException
+                        and not BadHttpRequestException
+            )
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, $"The form is malformed: {e.Message}"));
+        }
+    }
+
     /// <summary>
     /// Runs before and after the method that handles a request. Sets the security headers, identifies the user, rejects changes that other websites
     /// request, and shows API errors as pages.

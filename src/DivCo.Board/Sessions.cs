@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
@@ -55,7 +56,7 @@ public sealed class Sessions(ITicketStore store)
         var bytes = new byte[SecretBytes];
         return
             secret?.Length == _secretLength
-            && Base64Url.TryDecodeFromChars(secret, bytes, out var length)
+            && Base64Url.DecodeFromChars(secret, bytes, out _, out var length) == OperationStatus.Done
             && length == SecretBytes
             ? bytes
             : null;

@@ -79,7 +79,7 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
     {
-        var more = ParseInteger((await call.Request.ReadFormAsync(call.RequestAborted))["--trials"], "--trials");
+        var more = ParseInteger((await Routes.ReadForm(call))["--trials"], "--trials");
         return await Routes.RunAction(sweep => cluster.Extend(sweep, more), id);
     }
 
@@ -87,7 +87,7 @@ internal static class SweepEndpoints
     public static async Task<IResult> Add(HttpContext call, Api cluster, string id)
     {
         const string Seeds = "--seeds";
-        var given = (await call.Request.ReadFormAsync(call.RequestAborted))
+        var given = (await Routes.ReadForm(call))
             .Where(field => !string.IsNullOrWhiteSpace(field.Value))
             .ToDictionary(field => field.Key, field => $"{field.Value}".Trim());
         var seeds = given.Remove(Seeds, out var count) ? ParseInteger(count, Seeds) : 1;

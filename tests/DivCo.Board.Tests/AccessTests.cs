@@ -45,6 +45,36 @@ public sealed class AccessTests : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!!")]
+    [InlineData("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAB")]
+    public async Task A_malformed_cookie_or_key_leads_to_the_login(string secret)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, "");
+        request.Headers.Add("Cookie", $"divco-{_browser.BaseAddress!.Port}={secret}");
+        using var cookie = await _browser.SendAsync(request, TestContext.Current.CancellationToken);
+        using var key = await _browser.GetAsync($"login?key={secret}", TestContext.Current.CancellationToken);
+        Assert.Equal((HttpStatusCode.Unauthorized, HttpStatusCode.Unauthorized), (cookie.StatusCode, key.StatusCode));
+    }
+
+    [Theory]
+    [InlineData("login", "application/json", "{}", HttpStatusCode.BadRequest)]
+    [InlineData("login", "multipart/form-data", "token", HttpStatusCode.BadRequest)]
+    [InlineData("login", "multipart/form-data; boundary=b", "--b", HttpStatusCode.BadRequest)]
+    [InlineData("login", "application/x-www-form-urlencoded; charset=utf-7", "token=%00", HttpStatusCode.BadRequest)]
+    [InlineData("login", "application/x-www-form-urlencoded", "token=a%0Ab", HttpStatusCode.Unauthorized)]
+    [InlineData("login", "application/x-www-form-urlencoded", "token=%C3%A4", HttpStatusCode.Unauthorized)]
+    [InlineData("sweeps/a/extend", "text/plain", "", HttpStatusCode.BadRequest)]
+    [InlineData("sweeps/a/add", "text/plain", "", HttpStatusCode.BadRequest)]
+    public async Task A_malformed_form_is_refused(string page, string type, string body, HttpStatusCode expected)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Post, page) { Content = new StringContent(body) };
+        request.Content.Headers.ContentType = System.Net.Http.Headers.MediaTypeHeaderValue.Parse(type);
+        request.Headers.Add("Origin", _browser.BaseAddress!.GetLeftPart(UriPartial.Authority));
+        using var answer = await _browser.SendAsync(request, TestContext.Current.CancellationToken);
+        Assert.Equal(expected, answer.StatusCode);
+    }
+
+    [Theory]
     [InlineData("right", null, HttpStatusCode.Found)]
     [InlineData("wrong", null, HttpStatusCode.Unauthorized)]
     [InlineData("right", "https://evil.example", HttpStatusCode.Forbidden)]
