@@ -13,15 +13,8 @@ internal sealed record CertificateSet(PeerTrust Trust, X509Certificate2 Own, X50
     public static CertificateSet Read(TlsFiles files, DateTimeOffset now)
     {
         List<string> errors = [];
-        var authorities = new X509Certificate2Collection();
-        var read = Try(errors, files.Authority, () =>
-        {
-            authorities.ImportFromPemFile(files.Authority);
-            return authorities.Count > 0
-                ? authorities
-                : throw new CryptographicException("the file has no certificate");
-        });
-        var trust = new PeerTrust(authorities);
+        var read = ReadAuthorities(files.Authority, errors);
+        var trust = new PeerTrust(read ?? []);
         var own = Try(errors, files.Certificate, () =>
             X509Certificate2.CreateFromPemFile(files.Certificate, files.Key)
         );
@@ -59,11 +52,24 @@ internal sealed record CertificateSet(PeerTrust Trust, X509Certificate2 Own, X50
             : throw new TlsException(string.Join("; ", errors) + "; 'divco certs' creates development certificates");
     }
 
+    /// <summary>Returns a set that trusts only the authorities that a file has now. If the file is invalid, the set trusts nobody.</summary>
+    public CertificateSet WithAuthorities(string file) => this with { Trust = new(ReadAuthorities(file, []) ?? []) };
+
     public void Dispose()
     {
         Own.Dispose();
         Api.Dispose();
     }
+
+    private static X509Certificate2Collection? ReadAuthorities(string file, List<string> errors) =>
+        Try(errors, file, () =>
+        {
+            var authorities = new X509Certificate2Collection();
+            authorities.ImportFromPemFile(file);
+            return authorities.Count > 0
+                ? authorities
+                : throw new CryptographicException("the file has no certificate");
+        });
 
     private static T? Try<T>(List<string> errors, string file, Func<T> read)
         where T : class

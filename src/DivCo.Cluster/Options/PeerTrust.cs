@@ -45,7 +45,7 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
 
     /// <summary>
     /// Returns the trusted authority that issued a certificate, directly or through intermediate authorities. If none of them issued it, returns the
-    /// first trusted authority.
+    /// top of the certificate's own chain.
     /// </summary>
     public X509Certificate2 FindAuthority(X509Certificate2 certificate)
     {
@@ -55,8 +55,8 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
         chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
         chain.ChainPolicy.DisableCertificateDownloads = true;
         chain.Build(certificate);
-        var root = chain.ChainElements[^1].Certificate.Thumbprint;
-        return authorities.FirstOrDefault(authority => authority.Thumbprint == root) ?? authorities[0];
+        var root = chain.ChainElements[^1].Certificate;
+        return authorities.FirstOrDefault(authority => authority.Thumbprint == root.Thumbprint) ?? root;
     }
 
     private static string DescribeStatus(X509ChainStatus status) =>

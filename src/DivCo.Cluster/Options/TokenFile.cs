@@ -24,11 +24,13 @@ internal sealed class TokenFile
 
     public int Count => _tokens.Count;
 
-    /// <returns>The tokens. If the file has errors, null and all errors with their line numbers.</returns>
-    public static (TokenFile? Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
+    /// <returns>The tokens of the valid lines, and the errors of the other lines.</returns>
+    public static (TokenFile Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
     {
         List<string> errors = [];
-        List<(byte[], TokenHolder)> tokens = [];
+        List<(byte[] Hash, TokenHolder Holder)> tokens = [];
+        HashSet<string> names = [],
+            inDoubt = [];
         foreach (var (number, line) in lines.Index())
         {
             var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
@@ -39,6 +41,7 @@ internal sealed class TokenFile
 
             var role = AccessRole.Viewer;
             var (until, team) = ((DateTimeOffset?)null, (string?)null);
+            var isRepeated = !names.Add(words[0]);
             string? fault = null;
             if (words.Length < 3)
             {
@@ -61,13 +64,14 @@ internal sealed class TokenFile
             {
                 fault = wrong;
             }
-            else if (tokens.Any(token => token.Item2.Name == words[0]))
+            else if (isRepeated)
             {
                 fault = $"{words[0]} already has a line";
             }
 
             if (fault is not null)
             {
+                inDoubt.Add(words[0]);
                 errors.Add($"{name}, line {number + 1}: {fault}; run 'divco token' to write a valid line");
                 continue;
             }
@@ -80,7 +84,9 @@ internal sealed class TokenFile
             errors.Add($"{name} has no tokens, so nobody could log in; run 'divco token' to add one");
         }
 
-        return errors.Count == 0 ? (new TokenFile(name, lines, tokens), []) : (null, errors);
+        // A second line for a name may be meant to replace the first one, with a lower role or another token.
+        tokens.RemoveAll(token => inDoubt.Contains(token.Holder.Name));
+        return (new TokenFile(name, lines, tokens), errors);
     }
 
     /// <summary>Reads the words after the hash. Returns an error message, or null if the words are valid.</summary>

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
@@ -46,7 +47,13 @@ internal sealed class ClusterKey(string token)
             File.SetUnixFileMode(path, Mine);
         }
 
-        return new ClusterKey(File.ReadAllText(path).Trim());
+        // Anybody could guess an empty or cut-off key.
+        var token = File.ReadAllText(path).Trim();
+        return token.Length >= CreateToken().Length
+            ? new ClusterKey(token)
+            : throw new FolderStoreException(
+                $"the key in {path} is damaged: it has only {token.Length} characters; stop all servers and remove the file, then they create a new key"
+            );
     }
 
     /// <summary>Returns whether a call comes from this machine and has the key.</summary>
@@ -112,5 +119,6 @@ internal sealed class ClusterKey(string token)
             }
         );
         file.Write(Encoding.UTF8.GetBytes(text + "\n"));
+        file.Flush(flushToDisk: true);
     }
 }

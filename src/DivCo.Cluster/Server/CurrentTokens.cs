@@ -4,7 +4,7 @@ namespace DivCo.Cluster.Server;
 
 /// <summary>
 /// The tokens in the token file, reread every few seconds: a token removed from the file stops working without a restart.
-/// If the file becomes invalid or disappears, the last valid tokens stay in force and the log says why.
+/// A token works only while the file has a valid line for it. If the file can't be read, no token works, and the log says why.
 /// </summary>
 internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger<CurrentTokens> log)
 {
@@ -13,7 +13,6 @@ internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger
 
     private readonly Lock _lock = new();
     private TokenFile _tokens = tokens;
-    private IReadOnlyList<string>? _refused;
     private long _lastRead = time.GetTimestamp();
 
     public TokenFile Current
@@ -39,32 +38,26 @@ internal sealed class CurrentTokens(TokenFile tokens, TimeProvider time, ILogger
     /// </summary>
     private void Reload()
     {
+        string[] lines = [];
         try
         {
-            var lines = File.ReadAllLines(_tokens.Name);
-            if (lines.SequenceEqual(_tokens.Lines) || lines.SequenceEqual(_refused ?? []))
-            {
-                return;
-            }
-
-            var (next, errors) = TokenFile.Parse(_tokens.Name, lines);
-            _refused = next is null ? lines : null;
-            if (next is not null)
-            {
-                _tokens = next;
-                log.LogInformation("{File} changed: {Count} tokens are valid now", next.Name, next.Count);
-                return;
-            }
-
-            log.LogWarning(
-                "{File} changed, but has errors, so the previous tokens stay valid: {Errors}",
-                _tokens.Name,
-                string.Join("; ", errors)
-            );
+            lines = File.ReadAllLines(_tokens.Name);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            log.LogWarning("cannot read {File}, so its previous tokens stay valid: {Message}", _tokens.Name, e.Message);
+            log.LogError("cannot read {File}, so all tokens are refused: {Message}", _tokens.Name, e.Message);
+        }
+
+        if (lines.SequenceEqual(_tokens.Lines))
+        {
+            return;
+        }
+
+        (_tokens, var errors) = TokenFile.Parse(_tokens.Name, lines);
+        log.LogInformation("{File} changed: {Count} tokens are valid now", _tokens.Name, _tokens.Count);
+        foreach (var error in errors)
+        {
+            log.LogError("{Error}", error);
         }
     }
 }

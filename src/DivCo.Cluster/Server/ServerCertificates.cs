@@ -10,6 +10,7 @@ namespace DivCo.Cluster.Server;
 /// <summary>
 /// This process' certificates and the TLS options of its connections with other servers, inbound and outbound. If the files are replaced,
 /// new connections use the new certificates. If the new files are invalid, the previous certificates stay in use and the log says why.
+/// But an authority that is gone from its file is never trusted.
 /// </summary>
 internal sealed class ServerCertificates : IDisposable
 {
@@ -135,8 +136,10 @@ internal sealed class ServerCertificates : IDisposable
         }
         catch (TlsException e)
         {
+            _set = _set.WithAuthorities(_files.Authority);
             Log.LogWarning(
-                "The new certificates on disk are invalid, so the previous ones stay in use: {Reason}",
+                "The new certificates on disk are invalid, so this server still shows its previous ones, and trusts only the authorities that {File} has now: {Reason}",
+                _files.Authority,
                 e.Message
             );
         }

@@ -148,7 +148,7 @@ public sealed class AccessRulesTests
                 AccessToken.CreateLine("d", AccessRole.Viewer, token) + " team=Ours!",
             ]
         );
-        Assert.Null(tokens);
+        Assert.Equal(0, tokens.Count);
         Assert.Collection(
             errors,
             error => Assert.StartsWith("tokens, line 1:", error, StringComparison.Ordinal),
@@ -171,7 +171,7 @@ public sealed class AccessRulesTests
     public void A_line_may_name_the_team(string options, string? team)
     {
         var (tokens, _) = TokenFile.Parse("tokens", [$"vera viewer {AccessToken.Hash(_viewer)}{options}"]);
-        var holder = tokens!.Find(_viewer)!;
+        var holder = tokens.Find(_viewer)!;
         Assert.Equal(
             (team, options.Contains("until", StringComparison.Ordinal)),
             (holder.Team, holder.Until is not null)

@@ -50,6 +50,29 @@ public sealed class CertificateReloadTests : IDisposable
         Assert.Equal(before, await SerialShown(certificates));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_authority_that_is_gone_from_its_file_is_not_trusted_even_if_the_files_are_invalid(bool isReplaced)
+    {
+        using var certificates = ServerCertificates.Load(TlsFiles.InFolder(_ours.Write(_folder)), _time);
+        using var other = new TestCertificates();
+        using var peer = _ours.Silo();
+        Assert.True(IsTrusted());
+        File.WriteAllText(
+            Path.Combine(_folder.Path, "ca.crt"),
+            isReplaced ? other.Authorities.ExportCertificatePems() : ""
+        );
+        _time.Advance(ServerCertificates.Freshness);
+        Assert.False(IsTrusted());
+        Assert.Equal(3, certificates.Expiries.Count);
+
+        bool IsTrusted() =>
+            certificates
+                .ForInbound(_ => { })
+                .RemoteCertificateValidationCallback!(this, peer, null, SslPolicyErrors.None);
+    }
+
     /// <summary>Returns the serial number of the certificate that a peer of the cluster sees on a real connection.</summary>
     private static async Task<string> SerialShown(ServerCertificates certificates)
     {

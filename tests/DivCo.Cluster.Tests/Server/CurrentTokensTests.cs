@@ -1,5 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
+using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
@@ -35,7 +36,7 @@ public sealed class CurrentTokensTests : IDisposable
     [InlineData("vera viewer nonsense")]
     [InlineData("")]
     [InlineData(null)]
-    public void A_file_that_is_wrong_empty_or_gone_leaves_the_last_good_one_in_force(string? content)
+    public void A_file_that_is_wrong_empty_or_gone_lets_nobody_in_until_it_is_repaired(string? content)
     {
         var current = Begin(Line("vera", _vera));
         if (content is null)
@@ -48,11 +49,38 @@ public sealed class CurrentTokensTests : IDisposable
         }
 
         _time.Advance(CurrentTokens.Freshness);
-        Assert.Equal("vera", current.Current.Find(_vera)?.Name);
+        Assert.Null(current.Current.Find(_vera));
 
-        Write(Line("sam", _sam));
+        Write(Line("vera", _vera));
+        _time.Advance(CurrentTokens.Freshness);
+        Assert.Equal("vera", current.Current.Find(_vera)?.Name);
+    }
+
+    [Fact]
+    public void The_valid_lines_of_a_file_with_errors_take_effect()
+    {
+        var current = Begin($"{Line("vera", _vera)}\n{AccessToken.CreateLine("sam", AccessRole.Operator, _sam)}");
+        Write($"a typo\n{Line("sam", _sam)}");
         _time.Advance(CurrentTokens.Freshness);
         Assert.Null(current.Current.Find(_vera));
+        Assert.Equal(AccessRole.Viewer, current.Current.Find(_sam)?.Role);
+    }
+
+    [Fact]
+    public void A_name_with_two_lines_is_refused()
+    {
+        var line = AccessToken.CreateLine("sam", AccessRole.Operator, _sam);
+        var current = Begin(line);
+        Write($"{line}\n{Line("sam", _sam)}");
+        _time.Advance(CurrentTokens.Freshness);
+        Assert.Null(current.Current.Find(_sam));
+    }
+
+    [Fact]
+    public void An_empty_cluster_key_is_refused()
+    {
+        File.WriteAllText(Path.Combine(_folder.Path, ClusterKey.FileName), "");
+        Assert.Throws<FolderStoreException>(() => ClusterKey.ReadOrCreate(_folder.Path));
     }
 
     private static string Line(string name, string token) => AccessToken.CreateLine(name, AccessRole.Viewer, token);
@@ -61,7 +89,7 @@ public sealed class CurrentTokensTests : IDisposable
     {
         Write(line);
         return new CurrentTokens(
-            TokenFile.Parse(Tokens, File.ReadAllLines(Tokens)).Tokens!,
+            TokenFile.Parse(Tokens, File.ReadAllLines(Tokens)).Tokens,
             _time,
             NullLogger<CurrentTokens>.Instance
         );
