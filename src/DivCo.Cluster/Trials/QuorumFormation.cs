@@ -63,7 +63,10 @@ internal static class QuorumFormation
         }
 
         var hasStalled = source.Commit.Updates == previous?.Commit.Updates;
-        if (state.LeftOut is { } suspect && hasStalled && eligible.Count > wanted.Min)
+
+        // If a member is gone, that explains the broken connections: the suspect may only have passed its death on.
+        var isNobodyGone = state.Members.All(member => halted.Exists(worker => worker.Device == member));
+        if (state.LeftOut is { } suspect && hasStalled && isNobodyGone && eligible.Count > wanted.Min)
         {
             eligible.RemoveAll(device => device.Id == suspect);
             source = ChooseSource(trusted, eligible, view.Durable);

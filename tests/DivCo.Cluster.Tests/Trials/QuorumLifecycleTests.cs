@@ -260,6 +260,19 @@ public sealed class QuorumLifecycleTests
     }
 
     [Fact]
+    public void A_member_that_only_passes_on_the_death_of_another_is_not_left_out()
+    {
+        var lost = Says(QuorumMemberPhase.PeerLost, 4);
+        var begins = Next(
+            Running(_a, _b, _c),
+            Sees([_a, _b, _c], reports: [(_a, lost with { LostPeer = _b.Id }), (_b, lost with { LostPeer = _c.Id })])
+        );
+        var noProgress = Holds(QuorumCommit.Beginning with { Sha256 = "0" });
+        var formed = Next(begins.State, Sees([_a, _b, _c], reports: [(_a, noProgress), (_b, noProgress)], lost: _c.Id));
+        Assert.Equal([_a, _b], formed.State.Members);
+    }
+
+    [Fact]
     public void Joiners_wait_until_the_epoch_has_settled_and_never_make_a_trial_wider_than_wanted()
     {
         var view = Sees(
