@@ -60,15 +60,24 @@ internal static class DeviceLeases
         // Choose the hardware class that can provide the most devices, up to the wanted number. If several classes can provide the same number,
         // choose the class with the fewest free devices.
         var wanted = waiting.Any(waiter => waiter.TrialId != trialId && waiter.Min <= widest) ? min : max;
+        var exclusive = waiting.Any(waiter => waiter.IsExclusive && waiter.TrialId == trialId);
         var free = classes
             .Where(group => LeaseGrowth.FindShortLease(state, announced, group.Key) is null)
-            .Select(group => FindFree(state, group))
+            .Select(group => FindFree(state, ExclusiveLeases.FindAllowed(state, group, trialId, exclusive)))
             .Where(devices => devices.Count >= min)
             .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
         if (free is null)
         {
+            if (exclusive)
+            {
+                return new LeaseDecision(null, ExclusiveLeases.Waiting);
+            }
+
             var leased = state.Leases.Values.Sum(lease => lease.Devices.Count);
-            var holders = string.Join(", ", state.Leases.Keys.Order(StringComparer.Ordinal));
+            var names = state.Leases.Values.Select(lease =>
+                lease.TrialId + (lease.IsExclusive ? " (must run alone)" : "")
+            );
+            var holders = string.Join(", ", names.Order(StringComparer.Ordinal));
             return new LeaseDecision(
                 null,
                 $"waiting for {Count(min, "free ")}; {leased} of {announced.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
@@ -76,7 +85,7 @@ internal static class DeviceLeases
         }
 
         var chosen = Choose(free, wanted);
-        var lease = new Lease(trialId, state.LastToken + 1, chosen) { Min = min };
+        var lease = new Lease(trialId, state.LastToken + 1, chosen) { Min = min, IsExclusive = exclusive };
         return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
     }
 
@@ -253,6 +262,9 @@ internal sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <summary>True if the trial lost its devices during training, for example because their server crashed.</summary>
     public bool WasInterrupted { get; init; }
 
+    /// <summary>True if the trial needs servers that no other trial uses.</summary>
+    public bool IsExclusive { get; init; }
+
     public string Sweep { get; } = SweepOf(TrialId);
 
     public static string SweepOf(string trialId) => trialId[..Math.Max(0, trialId.LastIndexOf('/'))];
@@ -260,6 +272,11 @@ internal sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <summary>Returns why this trial is served before another one. The text completes a sentence that starts with this trial's id.</summary>
     public string ExplainPlaceBefore(WaitingTrial other)
     {
+        if (IsExclusive && !other.IsExclusive)
+        {
+            return "must run alone for a while";
+        }
+
         if (Priority > other.Priority)
         {
             return "has a higher priority";

@@ -62,7 +62,15 @@ internal sealed class DevicePoolGrain(
         }
     }
 
-    public Task<LeaseDecision> Acquire(string trialId, int min, int max, int priority, int atOnce, bool wasInterrupted)
+    public Task<LeaseDecision> Acquire(
+        string trialId,
+        int min,
+        int max,
+        int priority,
+        int atOnce,
+        bool wasInterrupted,
+        bool exclusive
+    )
     {
         if (FindLease(trialId) is { } held)
         {
@@ -81,6 +89,7 @@ internal sealed class DevicePoolGrain(
             Max = max,
             MaxConcurrent = atOnce,
             WasInterrupted = wasInterrupted,
+            IsExclusive = exclusive,
         };
         _liveness.Enqueue(waiter);
         _timer!.Change(TimeSpan.Zero, _period);
@@ -114,7 +123,7 @@ internal sealed class DevicePoolGrain(
         return Task.CompletedTask;
     }
 
-    public async Task<LeaseExtension> Extend(string trialId, long token, int max)
+    public async Task<LeaseExtension> Extend(string trialId, long token, int max, bool exclusive)
     {
         if (!await Renew(trialId, token))
         {
@@ -127,7 +136,8 @@ internal sealed class DevicePoolGrain(
             DeviceLeases.FindEligible(state.State, _liveness.Waiting),
             trialId,
             token,
-            max
+            max,
+            exclusive
         );
         if (decision.Lease is { } lease && lease != state.State.Leases[trialId])
         {
@@ -175,6 +185,12 @@ internal sealed class DevicePoolGrain(
                 silo,
                 RenewalTimeout.TotalSeconds
             );
+        }
+
+        // After a crash, a trial's grain is inactive until somebody calls it. Without this call, its lease could expire first.
+        foreach (var lease in state.State.Leases.Values.Where(_liveness.IsLate))
+        {
+            GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();
         }
 
         var over = state

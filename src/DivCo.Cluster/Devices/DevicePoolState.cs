@@ -43,6 +43,10 @@ public sealed record Lease(
     [Id(4)]
     public int Min { get; init; } = Devices.Count;
 
+    /// <summary>True if no other trial gets devices on the servers of this lease.</summary>
+    [Id(5)]
+    public bool IsExclusive { get; init; }
+
     /// <summary>
     /// True if the lease has lost so many devices that the trial can't train. The remaining devices are idle until the lost devices are replaced.
     /// </summary>
@@ -71,7 +75,12 @@ public sealed record LeaseExtension(
     [property: Id(1)] IReadOnlyList<string> Lost,
     [property: Id(2)] bool Yield,
     [property: Id(3)] string Reason
-);
+)
+{
+    /// <summary>A trial that must run alone on a server of this lease. The holder saves a checkpoint and returns its devices. Usually null.</summary>
+    [Id(4)]
+    public string? MakeRoomFor { get; init; }
+}
 
 /// <summary>Gauges for the numbers of devices, missing servers and waiting trials.</summary>
 internal sealed class PoolGauges

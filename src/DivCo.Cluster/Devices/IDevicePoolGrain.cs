@@ -20,10 +20,19 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <param name="priority">Trials with a higher priority are served first.</param>
     /// <param name="atOnce">Maximum number of trials of the same sweep that may have devices at the same time.</param>
     /// <param name="wasInterrupted">True if the trial has lost its devices. Such a trial comes before new trials of the same priority.</param>
-    Task<LeaseDecision> Acquire(string trialId, int min, int max, int priority, int atOnce, bool wasInterrupted);
+    /// <param name="exclusive">True if the trial needs servers that no other trial uses.</param>
+    Task<LeaseDecision> Acquire(
+        string trialId,
+        int min,
+        int max,
+        int priority,
+        int atOnce,
+        bool wasInterrupted,
+        bool exclusive
+    );
 
     /// <summary>Renews a lease and replaces its lost devices. Can also add devices, up to <paramref name="max"/> in total.</summary>
-    Task<LeaseExtension> Extend(string trialId, long token, int max);
+    Task<LeaseExtension> Extend(string trialId, long token, int max, bool exclusive);
 
     /// <summary>Returns some devices of a lease to the pool.</summary>
     Task Shrink(string trialId, long token, IReadOnlyList<string> deviceIds);

@@ -17,7 +17,8 @@ internal static class LeaseGrowth
         IReadOnlyList<WaitingTrial> waiting,
         string trialId,
         long token,
-        int max
+        int max,
+        bool exclusive = false
     )
     {
         if (!state.Leases.TryGetValue(trialId, out var held) || !held.IsHeldBy(token))
@@ -33,9 +34,19 @@ internal static class LeaseGrowth
         ];
         List<Device> devices = [.. held.Devices.Select(device => present.GetValueOrDefault(device.Id, device))];
         var lease = devices.SequenceEqual(held.Devices) ? held : held with { Devices = devices };
+        if (lease.IsExclusive != exclusive)
+        {
+            return ExclusiveLeases.Switch(state, lease, lost);
+        }
+
+        if (!lease.IsShort && ExclusiveLeases.FindTrialToMakeRoomFor(state, announced, waiting, lease) is { } suspect)
+        {
+            return new LeaseExtension(lease, lost, false, "keeps its devices") { MakeRoomFor = suspect };
+        }
+
         var hardware = devices[0].HardwareClass;
         var all = announced.Where(device => device.HardwareClass == hardware).ToList();
-        var free = DeviceLeases.FindFree(state, all);
+        var free = DeviceLeases.FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, exclusive));
         var waiter = waiting.FirstOrDefault(other => other.TrialId != trialId && other.Min <= all.Count);
         var older = FindShortLease(state, announced, hardware) is { } first && first.TrialId != trialId ? first : null;
 

@@ -62,13 +62,14 @@ internal sealed class PoolLiveness(TimeSpan timeout, TimeProvider time)
 
     /// <summary>
     /// Trials without a lease, by priority. Within a priority, interrupted trials come before new trials. Otherwise, the order is that of the first
-    /// requests.
+    /// requests. Trials that must run alone come before all others, or those that make room for them would get their devices back.
     /// </summary>
     public IReadOnlyList<WaitingTrial> Waiting =>
         [
             .. _queue
                 .Select(entry => entry.Waiter)
-                .OrderByDescending(waiter => waiter.Priority)
+                .OrderByDescending(waiter => waiter.IsExclusive)
+                .ThenByDescending(waiter => waiter.Priority)
                 .ThenByDescending(waiter => waiter.WasInterrupted),
         ];
 
@@ -157,6 +158,10 @@ internal sealed class PoolLiveness(TimeSpan timeout, TimeProvider time)
     public void Dequeue(string trialId) => _queue.RemoveAll(entry => entry.Waiter.TrialId == trialId);
 
     public void RemoveLease(string trialId) => _renewed.Remove(trialId);
+
+    /// <summary>Returns whether the holder of a lease has missed a renewal. Holders renew at least once a second.</summary>
+    public bool IsLate(Lease lease) =>
+        _renewed.TryGetValue(lease.TrialId, out var lastSeen) && time.GetElapsedTime(lastSeen) > timeout / 5;
 
     /// <summary>Returns whether the holder of a lease has failed to renew it in time.</summary>
     public bool IsOverdue(Lease lease) => !_renewed.TryGetValue(lease.TrialId, out var lastSeen) || IsSilent(lastSeen);

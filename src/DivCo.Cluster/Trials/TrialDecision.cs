@@ -18,6 +18,9 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// </summary>
     public QuorumSource? Alone { get; init; }
 
+    /// <inheritdoc cref="LeaseExtension.MakeRoomFor"/>
+    public string? MakeRoomFor { get; init; }
+
     /// <summary>Results of an earlier trial that has the same weights. Null if there are none.</summary>
     public ReusedResults? Reused { get; init; }
 }

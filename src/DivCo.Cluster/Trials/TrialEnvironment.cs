@@ -68,7 +68,8 @@ internal sealed class TrialEnvironment(
                 size.Max,
                 state.Order.Resources.Priority,
                 state.Order.AtOnce,
-                state.WasInterrupted
+                state.WasInterrupted,
+                state.Crashes.IsLastTry
             );
             if (decision.Lease is { } granted && await FindEarlier(state, granted.Devices[0]) is { } shorter)
             {
@@ -89,7 +90,7 @@ internal sealed class TrialEnvironment(
             return new TrialView(state.Lease, "", null, now);
         }
 
-        _extension ??= await Pool.Extend(_trial, state.Lease!.Token, size.Max);
+        _extension ??= await Pool.Extend(_trial, state.Lease!.Token, size.Max, state.Crashes.IsLastTry);
         if (_extension is not { Yield: false, Lease: { } lease })
         {
             return new TrialView(null, _extension.Reason, null, now);
@@ -106,7 +107,10 @@ internal sealed class TrialEnvironment(
             _seen = state.Lease;
         }
 
-        return new TrialView(lease, _extension.Reason, await BuildQuorumView(state, _extension), now);
+        return new TrialView(lease, _extension.Reason, await BuildQuorumView(state, _extension), now)
+        {
+            MakeRoomFor = _extension.MakeRoomFor,
+        };
     }
 
     /// <summary>Searches for results of an earlier trial that this one can reuse. Null if the trial has to train.</summary>

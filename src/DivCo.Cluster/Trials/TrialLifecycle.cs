@@ -9,19 +9,26 @@ namespace DivCo.Cluster.Trials;
 internal static class TrialLifecycle
 {
     /// <summary>
-    /// A run fails if this many quorums in a row end because a worker failed, and the trial makes no progress in between. Lost silos don't count.
+    /// A run fails if this many quorums in a row end because a worker failed, and the trial makes no progress in between.
+    /// <see cref="CrashLimit"/> counts lost silos.
     /// </summary>
     public const int MaxFailures = 3;
 
     /// <summary>Returns the trial's next decision. The grain carries it out and asks again, until there is nothing more to do.</summary>
     public static TrialDecision Next(TrialState state, TrialView view, QuorumTimeouts timeouts)
     {
-        return state.Phase switch
+        if (CrashLimit.Check(state, view) is { } crash)
+        {
+            return crash;
+        }
+
+        var decision = state.Phase switch
         {
             TrialPhase.Queued => NextWhileQueued(state, view),
             TrialPhase.Running => NextWhileRunning(state, view, timeouts),
             _ => NextAfterEnd(state),
         };
+        return CrashLimit.Track(decision, view);
     }
 
     /// <summary>
@@ -151,8 +158,13 @@ internal static class TrialLifecycle
             return new(state, "") { LeavesPool = true, Done = Requeue(state, view.Pool) };
         }
 
+        if (state.MakesRoomFor is null && view.MakeRoomFor is { } other)
+        {
+            return new(state with { MakesRoomFor = other }, "");
+        }
+
         return view.Quorum is { } quorum
-            ? AdvanceQuorum(state, quorum, timeouts)
+            ? AdvanceQuorum(state, quorum with { Stop = quorum.Stop || state.MakesRoomFor is not null }, timeouts)
             : new(state with { Lease = view.Lease }, "");
     }
 
@@ -193,6 +205,7 @@ internal static class TrialLifecycle
     private static TrialDecision Begin(TrialState state, Lease lease, QuorumSource source, DateTimeOffset now)
     {
         var quorum = QuorumLifecycle.StartAlone(state.Quorum, lease.Devices[0], source, now);
+        state = state with { Crashes = state.Crashes with { Watched = lease.Devices } };
         return new(AssignLease(state, lease) with { Quorum = quorum.State, Reason = quorum.Reason }, "")
         {
             Commands = quorum.Commands,
@@ -215,10 +228,11 @@ internal static class TrialLifecycle
             next = StopWaiting(next);
         }
 
+        var isRequeued = next.Phase == TrialPhase.Queued;
         return new(next, quorum.Reason == next.Reason ? "" : quorum.Reason)
         {
-            Dismiss = quorum.IsVacated ? state.Lease!.Devices : quorum.Release,
-            LeavesPool = quorum.IsVacated,
+            Dismiss = isRequeued ? state.Lease!.Devices : quorum.Release,
+            LeavesPool = isRequeued,
             Commands = next.Phase == TrialPhase.Running ? quorum.Commands : [],
             Cause = quorum.Cause,
             Obstacle = quorum.Obstacle,
@@ -244,9 +258,8 @@ internal static class TrialLifecycle
             Phase = TrialPhase.Queued,
             Lease = null,
             Reason = reason,
-            // An interrupted trial normally gets devices before the others. But if it loses its devices twice
-            // without a new checkpoint, it may be the trial that crashes the servers. So let others go first.
-            WasInterrupted = !state.WasInterrupted,
+            WasInterrupted = true,
+            MakesRoomFor = null,
         };
 
     /// <param name="member">The phase that the member with rank 0 reports. In a finished quorum, all members report the same phase.</param>
@@ -262,6 +275,15 @@ internal static class TrialLifecycle
         return decision.State switch
         {
             _ when decision.IsVacated => Requeue(next, decision.Reason),
+            { Phase: QuorumPhase.Finished }
+                when member == QuorumMemberPhase.Stopped && state is { MakesRoomFor: { } other, Order.Stop: false } =>
+                Requeue(
+                    next with
+                    {
+                        Quorum = next.Quorum with { Phase = QuorumPhase.Idle },
+                    },
+                    $"saved a checkpoint and gave up its devices, because {other} must run alone for a while"
+                ),
             { Phase: QuorumPhase.Finished } => next with
             {
                 Phase = member == QuorumMemberPhase.Completed ? TrialPhase.Succeeded : TrialPhase.Stopped,

@@ -71,6 +71,13 @@ public sealed record TrialState
     /// </summary>
     [Id(370)]
     public bool WasInterrupted { get; init; }
+
+    [Id(371)]
+    public ServerCrashes Crashes { get; init; } = new();
+
+    /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
+    [Id(372)]
+    public string? MakesRoomFor { get; init; }
 }
 
 /// <summary>

@@ -23,6 +23,17 @@ public sealed class PoolLivenessTests
     }
 
     [Fact]
+    public void The_holder_of_a_restored_lease_is_woken_long_before_the_lease_expires()
+    {
+        var lease = new Lease("t/0", 1, [Of("a")]);
+        _liveness.Restore([lease], new Dictionary<string, string>());
+        _time.Advance(TimeSpan.FromSeconds(3));
+        Assert.Equal((true, false), (_liveness.IsLate(lease), _liveness.IsOverdue(lease)));
+        _liveness.Renew(lease.TrialId);
+        Assert.False(_liveness.IsLate(lease));
+    }
+
+    [Fact]
     public void A_trial_that_asks_again_keeps_its_place_in_the_queue_and_a_silent_one_loses_it()
     {
         _liveness.Enqueue(new WaitingTrial("t/0", 4));

@@ -89,11 +89,12 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
     private readonly List<WaitingTrial> _queue = [];
     private DevicePoolState _state = new();
 
-    public LeaseDecision Acquire(string trial, int min, int max)
+    public LeaseDecision Acquire(string trial, int min, int max, bool exclusive)
     {
         if (_queue.All(waiter => waiter.TrialId != trial))
         {
-            _queue.Add(new WaitingTrial(trial, min));
+            var place = exclusive ? _queue.Count(waiter => waiter.IsExclusive) : _queue.Count;
+            _queue.Insert(place, new WaitingTrial(trial, min) { IsExclusive = exclusive });
         }
 
         var decision = DeviceLeases.Decide(_state, cluster.Devices, _queue, trial, min, max);
@@ -106,9 +107,9 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
         return decision;
     }
 
-    public LeaseExtension Extend(string trial, long token, int max)
+    public LeaseExtension Extend(string trial, long token, int max, bool exclusive)
     {
-        var extension = LeaseGrowth.Decide(_state, cluster.Devices, _queue, trial, token, max);
+        var extension = LeaseGrowth.Decide(_state, cluster.Devices, _queue, trial, token, max, exclusive);
         if (extension.Lease is { } lease)
         {
             (_state, _renewed[trial]) = (DeviceLeases.Grant(_state, lease), cluster.Now);

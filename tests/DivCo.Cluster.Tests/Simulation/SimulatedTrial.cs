@@ -106,7 +106,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         var size = State.Order!.Size;
         if (State is { Phase: TrialPhase.Queued, Order.Stop: false })
         {
-            var decision = cluster.Pool.Acquire($"{index}", size.Min, size.Max);
+            var decision = cluster.Pool.Acquire($"{index}", size.Min, size.Max, State.Crashes.IsLastTry);
             var isAlone =
                 decision.Lease is { Devices.Count: 1 } && size.Max == 1 && State.Quorum.Phase == QuorumPhase.Idle;
             return new TrialView(decision.Lease, decision.Reason, null, cluster.Now)
@@ -120,7 +120,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             return new TrialView(State.Lease, "", null, cluster.Now);
         }
 
-        extension ??= cluster.Pool.Extend($"{index}", State.Lease!.Token, size.Max);
+        extension ??= cluster.Pool.Extend($"{index}", State.Lease!.Token, size.Max, State.Crashes.IsLastTry);
         if (
             extension is not { Yield: false, Lease: { } lease }
             || lease.Token != State.Lease!.Token
@@ -144,7 +144,10 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             extension.Reason,
             new QuorumView(lease.Devices, lost, _reports, FindDurableSource(), State.Order.Stop, cluster.Now),
             cluster.Now
-        );
+        )
+        {
+            MakeRoomFor = extension.MakeRoomFor,
+        };
     }
 
     private QuorumSource FindDurableSource()

@@ -90,10 +90,6 @@ public sealed class TrialLifecycleTests
         var queued = TrialLifecycle.Requeue(Running(), "the lease is over");
         Assert.True(queued.WasInterrupted);
         Assert.False(TrialLifecycle.ApplyOrder(queued, Order(run: 2)).WasInterrupted);
-
-        // If a trial loses its devices again before its next checkpoint, it doesn't
-        // count as interrupted: the trial itself may be crashing the servers.
-        Assert.False(TrialLifecycle.Requeue(queued, "the lease is over").WasInterrupted);
     }
 
     [Theory]
