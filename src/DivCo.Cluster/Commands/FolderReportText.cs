@@ -28,7 +28,7 @@ internal sealed class FolderReportText(TrialSpec trial)
             .Where(part => part.Images < FewImages || part.Images * TimesFewer <= most)
             .Select(part => $"{part.Name} ({part.Images})")
             .ToList();
-        var warnings = new List<string>(training.Remarks);
+        var warnings = new List<string>();
         if (few.Count > 0)
         {
             warnings.Add(

@@ -298,7 +298,7 @@ internal static class ConditionNames
 
     internal static int Resolve(string name, IReadOnlyList<string>? names, int count)
     {
-        var named = names?.ToList().FindIndex(known => UnicodeNames.AreAlike(known, name)) ?? -1;
+        var named = names?.ToList().FindIndex(known => known.Equals(name, StringComparison.OrdinalIgnoreCase)) ?? -1;
         if (named >= 0)
         {
             return named;

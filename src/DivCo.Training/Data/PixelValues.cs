@@ -30,9 +30,6 @@ internal sealed record Pixels(int Width, int Height, int Channels, byte[] Levels
         Blue = 7_471,
         Half = 1 << 15;
 
-    /// <summary>True if the image was rotated or mirrored, because its EXIF orientation says so.</summary>
-    public bool Turned { get; init; }
-
     /// <summary>True if the file has transparent pixels, which were blended with white.</summary>
     public bool OnWhite { get; init; }
 

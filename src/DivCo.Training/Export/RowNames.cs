@@ -1,5 +1,3 @@
-using DivCo.Training.Data;
-
 namespace DivCo.Training.Export;
 
 /// <summary>
@@ -76,15 +74,12 @@ internal sealed class RowNames
     }
 
     /// <summary>
-    /// Returns the label for a condition's row: its name without accents, or its number if the name has letters that the font doesn't have.
+    /// Returns the label for a condition's row: its name, or its number if the name has letters that the font doesn't have.
     /// </summary>
-    public static string Label(string name, int number)
-    {
-        var plain = UnicodeNames.WithoutMarks(name);
-        return plain.Any(letter => (char.IsLetter(letter) || char.IsSurrogate(letter)) && !_points.ContainsKey(letter))
+    public static string Label(string name, int number) =>
+        name.Any(letter => (char.IsLetter(letter) || char.IsSurrogate(letter)) && !_points.ContainsKey(letter))
             ? $"{number}"
-            : plain;
-    }
+            : name;
 
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
     private static string Plain(string name)

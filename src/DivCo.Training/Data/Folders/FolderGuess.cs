@@ -2,7 +2,7 @@ namespace DivCo.Training.Data.Folders;
 
 /// <summary>A guess at what a user wants to train, based on a folder of images.</summary>
 /// <param name="Kind">
-/// Kind of data. Images count as pairs if two folders have the same file names, or if every image is twice as wide as high.
+/// Kind of data. Images count as pairs if the folders A and B have the same file names, or if every image is twice as wide as high.
 /// </param>
 /// <param name="Subfolders">True if the class folders have their images in subfolders.</param>
 /// <param name="Images">Number of training images. A pair counts once. For two domains, only the smaller domain is counted.</param>
@@ -18,12 +18,14 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
     {
         var root = new FolderTree(Path.TrimEndingDirectorySeparator(path));
         var request = new DatasetRequest(ImageFolder.DatasetName, Split.Train, 32, 3, DataRoot: null) { Path = path };
-        return Read(root, request with { Kind = DatasetKind.ImagePairs }, layout =>
-            ArePairs(layout) && HavePartners(layout, root, request)
-        )
-            ?? Read(root, request with { Kind = DatasetKind.ImageDomains }, layout => layout.NamedSides == 2)
+        var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
+        return Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains))
+            ?? domains
             ?? Read(root, request with { Kind = DatasetKind.LabelledImages }, _ => true)
-            ?? Read(root, request with { Kind = DatasetKind.LabelledImages, Subfolders = true }, _ => true)
+            // A single class with subfolders is more likely a folder around the data set, as archives create it.
+            ?? Read(root, request with { Kind = DatasetKind.LabelledImages, Subfolders = true }, layout =>
+                layout.Parts.Count > 1
+            )
             // No kind of data fits. Most folders are meant to hold classes, so throw the error that says why the folder can't be read as classes.
             ?? Create(root, request with { Kind = DatasetKind.LabelledImages });
     }
@@ -62,29 +64,12 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         }
     }
 
-    /// <summary>
-    /// Returns true if enough images have a partner of the same name in the other folder. Usually, every image of the smaller folder needs a partner,
-    /// because a few equal names can be a coincidence. If both folders have typical names for pairs, such as input and target, half of the images are
-    /// enough.
-    /// </summary>
-    private static bool HavePartners(FolderLayout pairs, FolderTree root, DatasetRequest request)
+    /// <param name="domains">The guess if the folders A and B were two domains. Null if there are no such folders.</param>
+    private static bool ArePairs(FolderLayout layout, FolderGuess? domains)
     {
-        if (pairs.Files.First().Target is null)
+        if (domains is not null)
         {
-            return true; // each file holds both images of a pair
-        }
-
-        var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
-        var found = pairs.Files.Count();
-        return domains is null || (pairs.NamedSides == 2 ? 2 * found >= domains.Images : found == domains.Images);
-    }
-
-    private static bool ArePairs(FolderLayout layout)
-    {
-        if (layout.Files.First().Target is not null)
-        {
-            // trainA/horse_1.jpg and trainB/zebra_1.jpg are probably not a pair, but images/1.jpg and masks/1_mask.png are.
-            return layout.HasPartialNames ? layout.NamedSides == 1 : layout.NamedSides > 0;
+            return 2 * layout.Files.Count() >= domains.Images; // a few equal names can be a coincidence
         }
 
         var sizes = layout.Files.Take(MostFiles).Select(file => ImageDecoder.SizeOf(file.Path)).ToList();

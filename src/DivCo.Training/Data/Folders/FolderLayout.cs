@@ -1,32 +1,27 @@
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>
-/// The images that a data set's folder holds, grouped into classes, domains or pairs. <see cref="IgnoredFiles"/> counts all other files. Folders that
-/// release 0.3.1 could read must still give the same images, so that trials of that release can resume.
+/// The images that a data set's folder holds, grouped into classes, domains or pairs. <see cref="IgnoredFiles"/> counts all other files.
 /// </summary>
+/// <remarks>The guide lists all rules. If a folder could mean two things, it's refused: add no guesses here.</remarks>
 /// <param name="Parts">The classes in order, the domains A and B, or a single part with all pairs.</param>
-/// <param name="Remarks">Assumptions about ambiguous folders, for the user to check.</param>
-internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts, IReadOnlyList<string> Remarks)
+internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
 {
-    /// <summary>
-    /// Number of folders (0 to 2) whose names are typical for one side of pairs or domains, such as trainA, input or target. Names such as cats and
-    /// dogs don't count.
-    /// </summary>
-    public int NamedSides { get; init; }
-
-    /// <summary>True if the two files of a pair have only a part of their names in common, such as 1_image.png and 1_mask.png.</summary>
-    public bool HasPartialNames { get; init; }
-
     /// <summary>Finds a task's images in a folder.</summary>
     /// <param name="root">The folder that <c>dataset.path</c> names.</param>
     /// <exception cref="DatasetException">The folder doesn't fit the task. The message says how to change the folder or the settings.</exception>
-    public static FolderLayout Read(FolderTree root, DatasetRequest request) =>
-        request.Kind switch
-        {
-            DatasetKind.ImagePairs => new PairLayout(root, request).Pairs(),
-            DatasetKind.ImageDomains => new PairLayout(root, request).Domains(),
-            _ => new ClassLayout(root, request).Classes(request.Split),
-        };
+    public static FolderLayout Read(FolderTree root, DatasetRequest request)
+    {
+        var reader = new LayoutReader(root, request);
+        return new FolderLayout(
+            request.Kind switch
+            {
+                DatasetKind.ImagePairs => [reader.FindPairs()],
+                DatasetKind.ImageDomains => reader.FindDomains(),
+                _ => reader.FindClasses(),
+            }
+        );
+    }
 
     public IEnumerable<ImageFile> Files => Parts.SelectMany(part => part.Files);
 }
@@ -43,607 +38,131 @@ internal readonly record struct ImageFile(string Path, string? Target = null)
     public IEnumerable<string> Paths => Target is null ? [Path] : [Path, Target];
 }
 
-/// <summary>
-/// Base class of <see cref="ClassLayout"/> and <see cref="PairLayout"/>. It finds images, and the folders of splits, such as train.
-/// </summary>
-internal abstract class LayoutReader
+/// <summary>The rules that give a meaning to the subfolders of a data set's folder.</summary>
+internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 {
-    private const int DeepestWrapper = 4;
+    private static readonly string[] _trainNames = ["train", "training"];
 
-    protected LayoutReader(FolderTree root, DatasetRequest request)
+    /// <summary>If several of these folders exist, the first one is used.</summary>
+    private static readonly string[] _testNames = ["test", "val", "valid", "validation"];
+
+    private string UsualSplitName => NamesOf(request.Split)[0];
+
+    public List<FolderPart> FindClasses()
     {
-        (Given, Request) = (root, request);
-        Root = request.Subfolders ? root : Unwrapped(root);
-    }
-
-    /// <summary>The folder that <c>dataset.path</c> names.</summary>
-    protected FolderTree Given { get; }
-
-    /// <summary>
-    /// The folder that directly contains the splits or classes. Archives often unpack into a folder within a folder, so this can be a subfolder of
-    /// <see cref="Given"/>.
-    /// </summary>
-    protected FolderTree Root { get; }
-
-    protected DatasetRequest Request { get; }
-
-    protected List<string> Remarks { get; } = [];
-
-    /// <summary>Returns true if the folder contains an image, at any depth.</summary>
-    protected static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Any());
-
-    /// <summary>Returns the images of a class or a domain, in ordinal order of their paths.</summary>
-    /// <exception cref="DatasetException">The folder can't be read, or its images are in subfolders.</exception>
-    protected IReadOnlyList<string> ImagesOf(FolderTree folder)
-    {
-        List<FolderTree> folders = Request.Subfolders ? [.. folder.WithSubfolders()] : [folder];
-        if (folders.Find(one => one.Fault is not null) is { } unreadable)
-        {
-            throw Refusal($"{unreadable.Path} {unreadable.Fault}.");
-        }
-
-        List<string> images = [.. folders.SelectMany(one => one.Images).Order(StringComparer.Ordinal)];
-        if (images.Count > 0)
-        {
-            return images;
-        }
-
-        if (folder.Files.FirstOrDefault(FileKinds.IsIgnoredFormat) is { } unread)
+        var train = FindSplit(Split.Train)!;
+        if (train != root && !ClassFoldersIn(train).Any() && ClassFoldersIn(root).FirstOrDefault() is { } other)
         {
             throw Refusal(
-                $"{folder.Path} has no PNG, JPEG or WebP files, only files that end in {FileKinds.EndingOf(unread)}; convert them (for .jfif, renaming to .jpg is enough)."
+                $"{root.Path} has a folder {train.Name} without classes, and images in {other.Name}; put the folders of all classes into a folder named train."
             );
         }
 
-        return !Request.Subfolders && folder.Folders.FirstOrDefault(inner => HoldsImages(inner)) is { } deeper
-            ? throw Refusal(
-                $"{folder.Path} has no images itself, but its subfolder {deeper.Name} has; set dataset.subfolders: true to include subfolders, or move the images out of the subfolder."
-            )
-            : images;
-    }
-
-    /// <summary>
-    /// Returns the subfolder that holds a split, such as train. If several subfolders fit, returns the one with the most common name. Null if no such
-    /// subfolder has images.
-    /// </summary>
-    protected static FolderTree? SplitIn(FolderTree folder, Split split) =>
-        (
-            from inner in folder.Folders
-            let name = SplitName.Parse(inner.Name)
-            where name?.Split == split && name.Side is null
-            orderby name.Rank
-            select inner
-        ).FirstOrDefault(inner => HoldsImages(inner));
-
-    protected string PlaceOf(FolderTree folder) => Path.GetRelativePath(Given.Path, folder.Path);
-
-    protected static DatasetException Refusal(string message, bool isWithoutTestImages = false) =>
-        new($"dataset.path: {message}") { IsWithoutTestImages = isWithoutTestImages };
-
-    /// <summary>Skips outer folders that hold nothing useful except a single inner folder. Unpacked archives often have such outer folders.</summary>
-    private static FolderTree Unwrapped(FolderTree folder)
-    {
-        for (var depth = 0; depth < DeepestWrapper; depth++)
-        {
-            var inner = folder.Images.Any() ? [] : folder.Folders.Where(one => HoldsImages(one)).Take(2).ToList();
-            if (inner is not [var only] || only.Images.Any() || SplitName.Parse(only.Name) is not null)
-            {
-                break;
-            }
-
-            folder = only;
-        }
-
-        return folder;
-    }
-}
-
-/// <summary>
-/// Reader for labelled images, with one folder for each class: <c>train/CLASS/*</c>, or <c>CLASS/*</c> if there are no splits. Images without class
-/// folders form a single class.
-/// </summary>
-internal sealed class ClassLayout(FolderTree root, DatasetRequest request) : LayoutReader(root, request)
-{
-    public FolderLayout Classes(Split split)
-    {
-        var trainBase = TrainingBase();
-        var training = ClassesIn(trainBase, Split.Train, folderSplit: Split.Train);
+        var training = ClassesIn(train);
         if (training.Count == 0)
         {
-            var files = trainBase.Folders.SelectMany(folder => folder.Files).Concat(trainBase.Files);
-            var advice = files.Select(FileKinds.AdviceFor).FirstOrDefault(text => text is not null)
-                ?? "add PNG, JPEG or WebP files, in one folder for each class";
-            throw Refusal($"{trainBase.Path} has no images and no folders with images; {advice}.");
-        }
-
-        if (split == Split.Train)
-        {
-            Remarks.AddRange(FindMistakes(training, trainBase));
-            return new FolderLayout(training, Remarks);
-        }
-
-        Remarks.Clear();
-        if (TestBase(trainBase) is { } testBase)
-        {
-            var found = ClassesIn(testBase, split, folderSplit: split);
-            return new FolderLayout(MatchClasses(found, training, testBase, trainBase), Remarks);
-        }
-
-        var within = ClassesIn(trainBase, split, folderSplit: Split.Train)
-            .FindAll(part => training.Exists(known => known.Name == part.Name));
-        return within.Count > 0
-            ? new FolderLayout(within, Remarks)
-            : throw Refusal(
-                $"{Root.Path} has no folder named test or val; create one, with a subfolder of test images for each class.",
-                isWithoutTestImages: true
-            );
-    }
-
-    /// <summary>Finds the training class for each class of the test split, and gives the test class the same name.</summary>
-    private static List<FolderPart> MatchClasses(
-        List<FolderPart> found,
-        List<FolderPart> training,
-        FolderTree testBase,
-        FolderTree trainBase
-    )
-    {
-        var testHasNoClassFolders = AreDirectlyIn(testBase, found);
-        if (testHasNoClassFolders && training.Count > 1)
-        {
             throw Refusal(
-                $"{testBase.Path} has images, but no class folders; put the images into folders named {Listed(training)}.",
-                isWithoutTestImages: true
+                $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class."
             );
         }
 
-        // If a split has no class folders, all its images form one class with a made-up name. If the other split has only one class too, both are the
-        // same class, even though their names differ.
-        if (found.Count == 1 && training.Count == 1 && (testHasNoClassFolders || AreDirectlyIn(trainBase, training)))
-        {
-            return [found[0] with { Name = training[0].Name }];
-        }
-
-        return MatchNames(found, training, testBase, trainBase);
+        return request.Split == Split.Train ? training : FindTestClasses([.. training.Select(part => part.Name)]);
     }
 
-    /// <summary>Returns true if the split has a single class, whose images are directly in the split's folder.</summary>
-    private static bool AreDirectlyIn(FolderTree splitFolder, List<FolderPart> classes) =>
-        classes is [{ Files: [var first, ..] }] && Path.GetDirectoryName(first.Path) == splitFolder.Path;
-
-    /// <summary>Matches test classes with training classes by name. Ignores case and different Unicode forms of the same letter.</summary>
-    private static List<FolderPart> MatchNames(
-        List<FolderPart> found,
-        List<FolderPart> training,
-        FolderTree testBase,
-        FolderTree trainBase
-    )
+    /// <summary>Finds files that hold both images side by side, or folders A and B whose files have the same names.</summary>
+    public FolderPart FindPairs()
     {
-        var matches = found.ConvertAll(part =>
-            (
-                Part: part,
-                Class: training.Find(known => known.Name == part.Name)
-                    ?? training.Find(known => UnicodeNames.AreAlike(known.Name, part.Name))
-            )
-        );
-        var duplicates = matches
-            .Where(match => match.Class is not null)
-            .GroupBy(match => match.Class!.Name)
-            .FirstOrDefault(same => same.Count() > 1);
-        if (duplicates is not null)
+        if (FindSide("A") is { } a && FindSide("B") is { } b)
         {
-            throw Refusal(
-                $"{testBase.Path} has several folders for the class {duplicates.Key}: {string.Join(", ", duplicates.Select(match => match.Part.Name))}; put their images into one folder."
-            );
+            return Match(a, b);
         }
 
-        if (matches.Count == 0 || matches.Exists(match => match.Class is null))
-        {
-            throw Refusal(
-                $"{testBase.Path} has the classes {Listed(found)}, but {trainBase.Path} has {Listed(training)}; rename the folders so that both have the same classes."
+        return FindSplit(request.Split) is { } split && split.Images.Any()
+            ? CreatePart("pairs", split)
+            : throw Missing(
+                $"{root.Path} has no folder {UsualSplitName} with pairs; put files that each hold a pair A|B side by side into it, or folders A and B with the same file names."
             );
-        }
-
-        return matches.ConvertAll(match => match.Part with { Name = match.Class!.Name });
     }
 
-    private static string Listed(List<FolderPart> classes) => string.Join(", ", classes.Select(part => part.Name));
+    public List<FolderPart> FindDomains() =>
+        FindSide("A") is { } a && FindSide("B") is { } b
+            ? [CreatePart("A", a), CreatePart("B", b)]
+            : throw Missing(
+                $"{root.Path} has no folder {UsualSplitName}A; put the images into two folders, {UsualSplitName}A and {UsualSplitName}B."
+            );
 
-    /// <summary>Returns the folder with the training images: the subfolder train or, if there is none, the data set's whole folder.</summary>
-    private FolderTree TrainingBase() =>
+    private static string[] NamesOf(Split split) => split == Split.Train ? _trainNames : _testNames;
+
+    private static bool IsSplit(FolderTree folder) =>
+        _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
+
+    private static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Any());
+
+    /// <summary>Returns the subfolder with the first of these names that exists, in upper or lower case. Null if there is none.</summary>
+    private static FolderTree? FindFolder(FolderTree? parent, params IEnumerable<string> names) =>
         (
-            from folder in Root.Folders
-            let name = SplitName.Parse(folder.Name)
-            where name is { Split: Split.Train, Side: null }
-            orderby name.Rank
-            select folder
-        ).FirstOrDefault(HoldsTraining) ?? Root;
-
-    /// <summary>
-    /// Returns true if a folder named train holds the training images. Returns false if it's probably a class, such as "train" next to "bus" and
-    /// "car".
-    /// </summary>
-    private bool HoldsTraining(FolderTree folder)
-    {
-        var hasClasses = folder.Folders.Any(inner => HoldsImages(inner));
-        var isBesideClasses = Root.Folders.Any(other => SplitName.Parse(other.Name) is null && HoldsImages(other));
-        return (hasClasses && (folder.Name == "train" || !folder.Images.Any()))
-            || (HoldsImages(folder) && !isBesideClasses);
-    }
-
-    private FolderTree? TestBase(FolderTree trainBase) =>
-        (
-            from folder in Root.Folders
-            let name = SplitName.Parse(folder.Name)
-            where name is { Split: Split.Test, Side: null } && (trainBase != Root || IsHeldBack(folder, trainBase))
-            orderby name.Rank
-            select folder
-        ).FirstOrDefault(folder => HoldsImages(folder));
-
-    /// <summary>Returns true if a folder next to the class folders holds test images. A folder named test can also be a class.</summary>
-    private static bool IsHeldBack(FolderTree folder, FolderTree trainBase)
-    {
-        if (SplitName.Parse(folder.Name) is not { Split: Split.Test, Side: null } || !HoldsImages(folder))
-        {
-            return false;
-        }
-
-        var hasClasses = !folder.Images.Any();
-        var isBesideImages =
-            trainBase.Images.Any()
-            && !trainBase.Folders.Any(other => SplitName.Parse(other.Name) is null && HoldsImages(other));
-        return hasClasses || isBesideImages;
-    }
-
-    /// <summary>
-    /// Finds the folder with a class's images of one split: the class folder itself, or a subfolder such as cat/test. Null if the class has no such
-    /// images.
-    /// </summary>
-    /// <param name="folderSplit">The split to which images directly in the class folder belong.</param>
-    private static FolderTree? FindImageFolder(FolderTree classFolder, Split split, Split folderSplit)
-    {
-        if (split != folderSplit)
-        {
-            return SplitIn(classFolder, split);
-        }
-
-        if (classFolder.Images.Any())
-        {
-            return classFolder;
-        }
-
-        if (SplitIn(classFolder, split) is { } inner)
-        {
-            return inner;
-        }
-
-        // The class has no images of this split. That's fine if it has a folder for the other split. Otherwise, return the class folder anyway, so
-        // that the caller reports images in unexpected subfolders.
-        var otherSplit = split == Split.Train ? Split.Test : Split.Train;
-        return SplitIn(classFolder, otherSplit) is null ? classFolder : null;
-    }
-
-    /// <summary>Returns the classes that have images of a split.</summary>
-    /// <param name="folder">The folder that contains the class folders.</param>
-    /// <param name="folderSplit">The split of all images in this folder, except those in CLASS/train and CLASS/test.</param>
-    private List<FolderPart> ClassesIn(FolderTree folder, Split split, Split folderSplit)
-    {
-        if (folder.Fault is { } fault)
-        {
-            throw Refusal($"{folder.Path} {fault}.");
-        }
-
-        var classes = new List<FolderPart>();
-        foreach (var inner in folder.Folders.Where(inner => folder != Root || !IsHeldBack(inner, folder)))
-        {
-            if (FindImageFolder(inner, split, folderSplit) is not { } imageFolder)
-            {
-                continue;
-            }
-
-            List<ImageFile> images = [.. ImagesOf(imageFolder).Select(path => new ImageFile(path))];
-            if (images.Count == 0)
-            {
-                continue;
-            }
-
-            var name = UnicodeNames.Compose(inner.Name);
-            if (classes.Exists(other => other.Name == name))
-            {
-                throw Refusal(
-                    $"{folder.Path} has two folders whose names look the same, {name}, but use different Unicode characters; put their images into one folder."
-                );
-            }
-
-            if (folder == Root && SplitName.Parse(name) is not null)
-            {
-                Remarks.Add($"{name} is treated as a class; {AdviceFor(SplitName.Parse(name)!)}");
-            }
-
-            classes.Add(new FolderPart(name, PlaceOf(imageFolder), images));
-        }
-
-        return classes.Count == 0 && split == folderSplit && folder.Images.Any()
-            ? [new FolderPart(OnlyClass(), PlaceOf(folder), [.. ImagesOf(folder).Select(path => new ImageFile(path))])]
-            : classes;
-    }
-
-    /// <summary>Returns remarks about folders that can be read as classes, but probably mean something else.</summary>
-    private IEnumerable<string> FindMistakes(List<FolderPart> training, FolderTree trainBase)
-    {
-        if (training is [var only])
-        {
-            return FindHiddenClasses(only, trainBase);
-        }
-
-        return SceneFolders.FindExample(training, Given.Path) is var (one, other)
-            ?
-            [
-                $"{Listed(training)} are treated as classes, but their files have the same names, such as {one} and {other}; if these are images of the same scenes, rename the folder with the inputs to A and the one with the targets to B, and set task: paired",
-            ]
-            : FindHiddenSplits(trainBase);
-    }
-
-    /// <summary>
-    /// Returns remarks if the only class probably consists of several classes. Signs of this are words in the file names, or files and folders with
-    /// labels.
-    /// </summary>
-    private IEnumerable<string> FindHiddenClasses(FolderPart only, FolderTree trainBase)
-    {
-        if (FileNameWords.Find(only.Files) is { Count: > 0 } words)
-        {
-            yield return $"all images are of one class, but their file names contain {string.Join(", ", words)}; if these words are classes, put the images of each class into its own folder";
-        }
-
-        var tables = Given.Files.Concat(Root.Files).Concat(trainBase.Files).Where(FileKinds.IsTable);
-        var folders = Root.Folders.Where(folder => FileKinds.IsForLabels(folder.Name) && !HoldsImages(folder));
-        if (tables.Concat(folders.Select(folder => folder.Path)).FirstOrDefault() is { } table)
-        {
-            yield return $"all images are of one class, and {Path.GetFileName(table)} isn't read; if it lists classes, put the images of each class into its own folder";
-        }
-    }
-
-    /// <summary>
-    /// Returns a remark if two class folders are probably splits, because they have the same subfolders. The names of the two folders don't matter,
-    /// since they can be in any language.
-    /// </summary>
-    private IEnumerable<string> FindHiddenSplits(FolderTree trainBase)
-    {
-        if (!Request.Subfolders)
-        {
-            yield break;
-        }
-
-        // Ignore subfolders without letters in their names, such as 2023 and 2024, because real classes often have the same ones.
-        var named = trainBase.Folders.ToDictionary(
-            folder => folder.Name,
-            folder => folder.Folders.Select(inner => inner.Name).Where(name => name.Any(char.IsLetter)).ToHashSet()
-        );
-        var (first, inFirst) = named.FirstOrDefault(one => one.Value.Count > 1);
-        var second = named.FirstOrDefault(one => one.Key != first && inFirst?.SetEquals(one.Value) == true).Key;
-        if (second is not null)
-        {
-            yield return $"{first} and {second} are treated as classes, but have the same subfolders, {string.Join(", ", inFirst!.Order(StringComparer.Ordinal))}; if the subfolders are the classes, rename the two folders to train and test";
-        }
-    }
-
-    private static string AdviceFor(SplitName name) =>
-        name.Side is null
-            ? "if it isn't one, put the classes into a folder named train"
-            : "for images of two kinds, set task: unpaired, or task: paired if their files have the same names";
-
-    /// <summary>
-    /// Returns the name of the only class if there are no class folders: the last part of <c>dataset.path</c> that doesn't name a split.
-    /// </summary>
-    private string OnlyClass()
-    {
-        var names = (Request.Path ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries);
-        var name = names.LastOrDefault(name => name != "." && SplitName.Parse(name) is null);
-        return UnicodeNames.Compose(name ?? "images");
-    }
-}
-
-/// <summary>Reader for data that consists of images A and images B: pairs, or two domains without pairs.</summary>
-internal sealed class PairLayout(FolderTree root, DatasetRequest request) : LayoutReader(root, request)
-{
-    private static readonly string[] _inputs =
-    [
-        "a",
-        "x",
-        "in",
-        "input",
-        "inputs",
-        "source",
-        "src",
-        "condition",
-        "conditions",
-        "edge",
-        "edges",
-        "sketch",
-        "sketches",
-        "label",
-        "labels",
-        "mask",
-        "masks",
-        "lr",
-        "before",
-    ];
-
-    private static readonly string[] _targets =
-    [
-        "b",
-        "y",
-        "out",
-        "output",
-        "outputs",
-        "target",
-        "targets",
-        "gt",
-        "hr",
-        "after",
-    ];
-
-    private string SplitInWords => Request.Split == Split.Train ? "train" : "test or val";
-
-    /// <summary>Finds pairs: files that hold both images side by side, or two folders whose files have the same names.</summary>
-    public FolderLayout Pairs()
-    {
-        var split = SplitIn(Root, Request.Split);
-        var together = split?.Images.Any() == true ? split : null;
-        if (together is null && Sides(split) is var (a, b))
-        {
-            var pairs = Matched(a, b);
-            return new FolderLayout([pairs], Remarks)
-            {
-                NamedSides = CountNamed(a, b),
-                HasPartialNames = Remarks.Count > 0,
-            };
-        }
-
-        if (together is null && Request.Split == Split.Train && split is null && Root.Images.Any())
-        {
-            together = Root;
-        }
-
-        if (together is null)
-        {
-            throw Missing(
-                $"{Root.Path} has no folder {SplitInWords}; create one and put the images to {Purpose} into it: files that each hold a pair A|B side by side, or folders A and B with the same file names."
-            );
-        }
-
-        ImageFile[] files = [.. ImagesOf(together).Select(path => new ImageFile(path))];
-        return new FolderLayout([new FolderPart("pairs", PlaceOf(together), files)], Remarks);
-    }
-
-    public FolderLayout Domains()
-    {
-        var split = SplitIn(Root, Request.Split);
-        if (Sides(split) is not var (a, b))
-        {
-            var name = Request.Split == Split.Train ? "train" : "test";
-            throw Missing(
-                $"{Root.Path} has no folder {name}A; put the images to {Purpose} into two folders, {name}A and {name}B."
-            );
-        }
-
-        return new FolderLayout([Domain("A", a), Domain("B", b)], Remarks) { NamedSides = CountNamed(a, b) };
-    }
-
-    private string Purpose => Request.Split == Split.Train ? "train on" : "compare with";
-
-    private DatasetException Missing(string message) =>
-        Refusal(message, isWithoutTestImages: Request.Split == Split.Test);
-
-    private FolderPart Domain(string name, FolderTree folder) =>
-        new(name, PlaceOf(folder), [.. Some(folder).Select(path => new ImageFile(path))]);
-
-    private IReadOnlyList<string> Some(FolderTree folder) =>
-        ImagesOf(folder) is { Count: > 0 } images
-            ? images
-            : throw Refusal($"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it.");
-
-    /// <summary>Finds the folders of A and B: trainA and trainB, train/A and train/B, A/train and B/train, or A and B alone.</summary>
-    private (FolderTree A, FolderTree B)? Sides(FolderTree? split)
-    {
-        if (Lettered('A') is { } a && Lettered('B') is { } b)
-        {
-            return (a, b);
-        }
-
-        if (split is not null && TwoOf(split) is { } inside)
-        {
-            return inside;
-        }
-
-        if (TwoOf(Root) is not var (one, other))
-        {
-            return null;
-        }
-
-        if (SplitIn(one, Request.Split) is { } ofOne && SplitIn(other, Request.Split) is { } ofOther)
-        {
-            return (ofOne, ofOther);
-        }
-
-        // Without splits, all images are training images.
-        return Request.Split == Split.Train && one.Images.Any() && other.Images.Any() ? (one, other) : null;
-    }
-
-    private FolderTree? Lettered(char side) =>
-        (
-            from folder in Root.Folders
-            let name = SplitName.Parse(folder.Name)
-            where name?.Split == Request.Split && name.Side == side
-            orderby name.Rank
+            from name in names
+            from folder in parent?.Folders ?? []
+            where folder.Name.Equals(name, StringComparison.OrdinalIgnoreCase)
             select folder
         ).FirstOrDefault();
 
-    /// <summary>Returns the value of <see cref="FolderLayout.NamedSides"/>. The name of the parent folder counts too, as in input/train.</summary>
-    private static int CountNamed(FolderTree a, FolderTree b)
+    /// <summary>Returns the folder of a split. Without a folder train, the whole data set is for training. Null if there is no test folder.</summary>
+    private FolderTree? FindSplit(Split split) =>
+        FindFolder(root, NamesOf(split)) ?? (split == Split.Train ? root : null);
+
+    /// <summary>Returns the folder with the images A or B, such as trainA, A/train or train/A. Null if there is none.</summary>
+    private FolderTree? FindSide(string side)
     {
-        // Folders such as mask and no_mask hold two classes, not masks and the images that belong to them.
-        if (IsNegated(a.Name, b.Name) || IsNegated(b.Name, a.Name))
-        {
-            return 0;
-        }
-
-        return (IsSide(a, 'A', _inputs) ? 1 : 0) + (IsSide(b, 'B', _targets) ? 1 : 0);
-
-        static bool IsNegated(string name, string word) =>
-            word.Length > 1 && name.Length > word.Length && name.EndsWith(word, StringComparison.OrdinalIgnoreCase);
-
-        bool IsSide(FolderTree folder, char letter, string[] names)
-        {
-            var around = Path.GetFileName(Path.GetDirectoryName(folder.Path)) ?? "";
-            var split = SplitName.Parse(folder.Name);
-            return split?.Side == letter || Is(folder.Name, names) || (split is not null && Is(around, names));
-        }
+        var splits = NamesOf(request.Split);
+        return FindFolder(root, splits.Select(split => split + side))
+            ?? FindFolder(FindFolder(root, side), splits)
+            ?? FindFolder(FindSplit(request.Split), side);
     }
 
-    private static bool Is(string name, string[] names) => names.Contains(name.ToLowerInvariant());
-
-    /// <summary>
-    /// Returns the subfolders named A and B. If they don't exist, returns the only two subfolders with images, the inputs first. Null if more or
-    /// fewer subfolders have images.
-    /// </summary>
-    private static (FolderTree A, FolderTree B)? TwoOf(FolderTree folder)
+    private List<FolderPart> FindTestClasses(List<string> training)
     {
-        var inner = folder.Folders.Where(one => SplitName.Parse(one.Name) is null && HoldsImages(one)).ToList();
-        var named = inner.FindAll(one => one.Name.ToUpperInvariant() is "A" or "B");
-        if ((named.Count == 2 ? named : inner) is not [var first, var second])
+        var test = FindSplit(Split.Test);
+        var classes = test is null ? [] : ClassesIn(test);
+        var strangers = classes.Select(part => part.Name).Except(training).ToList();
+        if (classes.Count == 0 || (strangers.Count > 0 && !ClassFoldersIn(test!).Any()))
         {
-            return null;
+            throw Missing(
+                $"{root.Path} has no folder named test or val with a subfolder of test images for each class; create one."
+            );
         }
 
-        var isInOrder = Is(first.Name, _inputs) || Is(second.Name, _targets);
-        var isTurned = Is(first.Name, _targets) || Is(second.Name, _inputs);
-        return isTurned && !isInOrder ? (second, first) : (first, second);
+        return strangers.Count == 0
+            ? classes
+            : throw Refusal(
+                $"{test!.Path} has the classes {string.Join(", ", strangers)}, but the training images have {string.Join(", ", training)}; rename the folders so that both have the same classes."
+            );
     }
 
-    /// <summary>
-    /// Pairs the files that have the same name in both folders. Their extensions may differ. If no names are equal, upper and lower case are ignored.
-    /// If there are still no pairs, words that all names of a folder share are ignored too, as in 1_image.png and 1_mask.png.
-    /// </summary>
-    private FolderPart Matched(FolderTree a, FolderTree b)
+    /// <summary>Returns a class for each subfolder with images. Without such subfolders, the folder's own images are one class.</summary>
+    private List<FolderPart> ClassesIn(FolderTree split)
     {
-        var (inputs, targets) = (ByName(a), ByName(b));
-        var pairs = Join(inputs, targets);
-        if (pairs.Length == 0)
-        {
-            pairs = Join(FileNameWords.IgnoreCase(inputs), FileNameWords.IgnoreCase(targets));
-        }
+        ThrowIfUnreadable(split);
+        List<FolderPart> classes = [.. ClassFoldersIn(split).Select(folder => CreatePart(folder.Name, folder))];
+        return classes.Count == 0 && split.Images.Any() ? [CreatePart(root.Name, split, [.. split.Images])] : classes;
+    }
 
-        if (pairs.Length == 0)
-        {
-            pairs = Join(FileNameWords.RemoveShared(inputs), FileNameWords.RemoveShared(targets));
-            if (pairs is [var first, ..])
-            {
-                Remarks.Add(
-                    $"files are paired by a part of their names, such as {Path.GetFileName(first.Path)} and {Path.GetFileName(first.Target)}"
-                );
-            }
-        }
+    /// <summary>Includes folders that can't be read, so that they are refused instead of skipped.</summary>
+    private IEnumerable<FolderTree> ClassFoldersIn(FolderTree parent) =>
+        parent.Folders.Where(folder =>
+            (parent != root || !IsSplit(folder)) && (folder.Fault is not null || HoldsImages(folder))
+        );
 
+    /// <summary>Pairs the files that have the same name in both folders. Their extensions may differ.</summary>
+    private FolderPart Match(FolderTree a, FolderTree b)
+    {
+        var (inputs, targets) = (ImagesByName(a), ImagesByName(b));
+        ImageFile[] pairs =
+        [
+            .. from input in inputs
+            where targets.ContainsKey(input.Key)
+            select new ImageFile(input.Value, targets[input.Key]),
+        ];
         return pairs.Length > 0
             ? new FolderPart("pairs", $"{PlaceOf(a)} and {PlaceOf(b)}", pairs)
             : throw Refusal(
@@ -651,27 +170,16 @@ internal sealed class PairLayout(FolderTree root, DatasetRequest request) : Layo
             );
     }
 
-    private static ImageFile[] Join(
-        IReadOnlyDictionary<string, string> inputs,
-        IReadOnlyDictionary<string, string> targets
-    ) =>
-        [
-            .. from input in inputs
-            where targets.ContainsKey(input.Key)
-            select new ImageFile(input.Value, targets[input.Key]),
-        ];
-
     /// <summary>
     /// Returns the images of a folder, by file name without extension. If two files differ only in their extensions, both keep them.
     /// </summary>
-    private SortedDictionary<string, string> ByName(FolderTree folder)
+    private SortedDictionary<string, string> ImagesByName(FolderTree folder)
     {
-        var images = Some(folder)
-            .ToLookup(path =>
-                UnicodeNames.Compose(Path.ChangeExtension(Path.GetRelativePath(folder.Path, path), null))
-            );
         var named = new SortedDictionary<string, string>(StringComparer.Ordinal);
-        foreach (var group in images)
+        foreach (
+            var group in ImagesOf(folder)
+                .GroupBy(path => Path.ChangeExtension(Path.GetRelativePath(folder.Path, path), null))
+        )
         {
             foreach (var path in group)
             {
@@ -681,4 +189,50 @@ internal sealed class PairLayout(FolderTree root, DatasetRequest request) : Layo
 
         return named;
     }
+
+    private FolderPart CreatePart(string name, FolderTree folder) => CreatePart(name, folder, ImagesOf(folder));
+
+    private FolderPart CreatePart(string name, FolderTree folder, List<string> images) =>
+        new(name, PlaceOf(folder), images.ConvertAll(path => new ImageFile(path)));
+
+    /// <summary>Returns the images of a class, a domain or all pairs, in ordinal order of their paths.</summary>
+    /// <exception cref="DatasetException">The folder can't be read, has no images, or would mix training and test images.</exception>
+    private List<string> ImagesOf(FolderTree folder)
+    {
+        List<FolderTree> folders = request.Subfolders ? [.. folder.WithSubfolders()] : [folder];
+        folders.ForEach(ThrowIfUnreadable);
+        if (folders.Skip(1).FirstOrDefault(inner => IsSplit(inner) && HoldsImages(inner)) is { } split)
+        {
+            throw Refusal(
+                $"{split.Path} is named like a split, but dataset.subfolders would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."
+            );
+        }
+
+        List<string> images = [.. folders.SelectMany(one => one.Images).Order(StringComparer.Ordinal)];
+        if (images.Count > 0)
+        {
+            return images;
+        }
+
+        throw Refusal(
+            folder.Folders.FirstOrDefault(HoldsImages) is { } deeper
+                ? $"{folder.Path} has no images itself, but its subfolder {deeper.Name} has; set dataset.subfolders: true to include subfolders, or use {folder.Path} as the data set's folder."
+                : $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it."
+        );
+    }
+
+    private string PlaceOf(FolderTree folder) => Path.GetRelativePath(root.Path, folder.Path);
+
+    private static void ThrowIfUnreadable(FolderTree folder)
+    {
+        if (folder.Fault is { } fault)
+        {
+            throw Refusal($"{folder.Path} {fault}.");
+        }
+    }
+
+    private DatasetException Missing(string message) =>
+        new($"dataset.path: {message}") { IsWithoutTestImages = request.Split == Split.Test };
+
+    private static DatasetException Refusal(string message) => new($"dataset.path: {message}");
 }

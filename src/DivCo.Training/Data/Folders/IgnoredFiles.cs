@@ -80,14 +80,9 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             return new Found(file, 1, "file", "created by the system");
         }
 
-        if (FileKinds.IsIgnoredFormat(file))
-        {
-            return new Found(file, 1, "image", "in formats other than PNG, JPEG and WebP");
-        }
-
         if (!FileKinds.IsImage(file))
         {
-            return new Found(file, 1, "file", "of other kinds");
+            return new Found(file, 1, "file", "other than PNG, JPEG and WebP");
         }
 
         var reason = isRead ? "without a partner of the same name" : "outside the class folders";

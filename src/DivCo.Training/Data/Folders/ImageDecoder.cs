@@ -135,11 +135,7 @@ internal static class ImageDecoder
             }
         }
 
-        return new Pixels(width, height, channels, levels)
-        {
-            Turned = origin is not (SKEncodedOrigin.TopLeft or SKEncodedOrigin.Default),
-            OnWhite = onWhite,
-        };
+        return new Pixels(width, height, channels, levels) { OnWhite = onWhite };
     }
 
     /// <summary>Blends one channel of a pixel with white, because the hidden colours of transparent pixels are usually noise.</summary>

@@ -75,9 +75,7 @@ internal static class ImageFolder
     }
 
     /// <summary>
-    /// Returns the SHA-256 over the names and contents of the images, in order. The location of the folder has no effect. The hash also covers
-    /// corrections to the pixels (<see cref="ScannedImage.Change"/>), because older releases read the same files without these corrections. Releases
-    /// before 0.2 ignored the EXIF orientation. In releases up to 0.3.1, transparent pixels kept their colours.
+    /// Returns the SHA-256 over the names and contents of the images, in order. The location of the folder has no effect.
     /// </summary>
     public static string HashOf(string kind, IEnumerable<ScannedImage> files)
     {
@@ -85,7 +83,7 @@ internal static class ImageFolder
         hash.AppendData(Encoding.UTF8.GetBytes($"{DatasetName} {kind}\n"));
         foreach (var file in files)
         {
-            hash.AppendData(Encoding.UTF8.GetBytes($"{file.Sha256}  {file.Name}{file.Change}\n"));
+            hash.AppendData(Encoding.UTF8.GetBytes($"{file.Sha256}  {file.Name}\n"));
         }
 
         return Convert.ToHexStringLower(hash.GetHashAndReset());
@@ -246,9 +244,6 @@ public sealed record FolderReport(
     /// <summary>Files and folders that aren't used, with the reasons. Empty in the report on test images.</summary>
     public IReadOnlyList<IgnoredFiles> LeftOut { get; init; } = [];
 
-    /// <summary>Assumptions about ambiguous folders, for the user to check.</summary>
-    public IReadOnlyList<string> Remarks { get; init; } = [];
-
     /// <summary>Reads a user's folder of images as for training, and reports its content.</summary>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says why and what to do.</exception>
     public static FolderReport Create(DatasetRequest request) => ImageFolder.Inspect(request).Report;
@@ -275,11 +270,10 @@ public sealed record FolderReport(
         )
         {
             Names = [.. layout.Parts.Select(part => part.Name)],
-            Transparent = images.Count(image => image.Change.Contains(ScannedImage.OnWhite, StringComparison.Ordinal)),
+            Transparent = images.Count(image => image.IsTransparent),
             Animated = images.Count(image => image.IsAnimated),
             Squeezed = form.Crop ? 0 : images.Count(image => image.IsSqueezed(form.Parts)),
             Narrow = form.Parts == 1 ? 0 : images.Count(image => image.Size.Width <= image.Size.Height),
-            Remarks = layout.Remarks,
         };
     }
 }

@@ -133,9 +133,7 @@ internal static class ImageScan
 /// <param name="Sha256">SHA-256 of the file. For a pair in two files, the hash of the input, followed by that of the target.</param>
 /// <param name="Size">Width and height, after the image was turned upright.</param>
 /// <param name="Channels">Number of channels in the file.</param>
-/// <param name="Change">
-/// Corrections that were made to the file's pixels: <see cref="Upright"/>, <see cref="OnWhite"/> or both. Empty if there were none.
-/// </param>
+/// <param name="IsTransparent">True if the image has transparent pixels, which became white.</param>
 /// <param name="Levels">Resized image: [parts, channels, load size, load size]. Null if it isn't kept in memory.</param>
 /// <param name="Fault">Reason why the image can't be used. Null if it can.</param>
 internal sealed record ScannedImage(
@@ -144,7 +142,7 @@ internal sealed record ScannedImage(
     string Sha256,
     (int Width, int Height) Size,
     int Channels,
-    string Change,
+    bool IsTransparent,
     byte[]? Levels,
     string? Fault
 )
@@ -154,9 +152,6 @@ internal sealed record ScannedImage(
 
     /// <summary>Width and height of a pair's second file. Null for a single file.</summary>
     public (int Width, int Height)? TargetSize { get; init; }
-
-    public const string Upright = "  upright";
-    public const string OnWhite = "  on white";
 
     /// <summary>Reads, hashes and decodes a file, or both files of a pair.</summary>
     public static ScannedImage Scan(string root, ImageFile file, ImageForm form, bool keep)
@@ -175,7 +170,7 @@ internal sealed record ScannedImage(
                 Name = $"{input.Name}  {target.Name}",
                 Sha256 = input.Sha256 + target.Sha256,
                 Channels = Math.Max(input.Channels, target.Channels),
-                Change = input.Change == target.Change ? input.Change : input.Change + target.Change,
+                IsTransparent = input.IsTransparent || target.IsTransparent,
                 Levels = keep ? [.. input.Levels!, .. target.Levels!] : null,
                 IsAnimated = input.IsAnimated || target.IsAnimated,
                 TargetSize = target.Size,
@@ -202,7 +197,7 @@ internal sealed record ScannedImage(
                 ImageScan.HashOf(bytes),
                 (pixels.Width, pixels.Height),
                 pixels.Channels,
-                (pixels.Turned ? Upright : "") + (pixels.OnWhite ? OnWhite : ""),
+                pixels.OnWhite,
                 keep ? form.Resize(pixels) : null,
                 Fault: null
             )
@@ -212,7 +207,7 @@ internal sealed record ScannedImage(
         }
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {
-            return new ScannedImage(new ImageFile(path), name, "", default, 0, "", null, e.Message);
+            return new ScannedImage(new ImageFile(path), name, "", default, 0, false, null, e.Message);
         }
     }
 

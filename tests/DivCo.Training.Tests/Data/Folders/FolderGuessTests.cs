@@ -15,12 +15,7 @@ public sealed class FolderGuessTests : IDisposable
     [InlineData("1.png 2.png", 8, DatasetKind.LabelledImages, 2, 0)]
     [InlineData("train/1.png train/2.png test/3.png", 16, DatasetKind.ImagePairs, 2, 1)]
     [InlineData("A/train/1.png B/train/1.png", 8, DatasetKind.ImagePairs, 1, 0)]
-    [InlineData("edges/1.png edges/2.png photos/1.png photos/2.png", 8, DatasetKind.ImagePairs, 2, 0)]
-    [InlineData("edges/1.png edges/2.png photos/1.png photos/3.png", 8, DatasetKind.LabelledImages, 4, 0)]
     [InlineData("cats/1.png cats/2.png dogs/1.png dogs/2.png", 8, DatasetKind.LabelledImages, 4, 0)]
-    [InlineData("mask/1.png mask/2.png no_mask/1.png no_mask/2.png", 8, DatasetKind.LabelledImages, 4, 0)]
-    [InlineData("images/1.png images/2.png masks/1_mask.png masks/2_mask.png", 8, DatasetKind.ImagePairs, 2, 0)]
-    [InlineData("Before/IMG_1.png After/img_1.png", 8, DatasetKind.ImagePairs, 1, 0)]
     [InlineData("trainA/horse_1.png trainB/zebra_1.png", 8, DatasetKind.ImageDomains, 1, 0)]
     [InlineData("A/1.png A/2.png A/3.png B/3.png B/4.png B/5.png", 8, DatasetKind.ImageDomains, 3, 0)]
     [InlineData("trainA/1.png trainA/2.png trainB/3.png", 8, DatasetKind.ImageDomains, 1, 0)]
@@ -39,6 +34,14 @@ public sealed class FolderGuessTests : IDisposable
     {
         _tree.Add("cats/2019/1.png", 1, 8, 8).Add("dogs/2.png", 2, 8, 8);
         Assert.True(FolderGuess.Create(_tree.Root) is { Subfolders: true, Images: 2 });
+    }
+
+    [Fact]
+    public void A_folder_around_the_classes_is_not_taken_for_one_class()
+    {
+        _tree.Add("archive/cats/1.png", 1, 8, 8).Add("archive/dogs/2.png", 2, 8, 8);
+        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root));
+        Assert.Contains(_tree.File("archive"), refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -46,8 +46,8 @@ public sealed class ImageFolderTests
         using var tree = new ImageTree();
         foreach (var name in new[] { "1.png", "2.png" })
         {
-            tree.Add($"edges/{name}", 1, 8, 8);
-            tree.Add($"photos/{name}", 2, 16, 8);
+            tree.Add($"A/{name}", 1, 8, 8);
+            tree.Add($"B/{name}", 2, 16, 8);
         }
 
         Assert.Equal(2, FolderReport.Create(tree.Request(DatasetKind.ImagePairs, 8)).Squeezed);

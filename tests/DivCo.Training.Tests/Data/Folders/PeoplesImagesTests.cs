@@ -23,35 +23,30 @@ public sealed class PeoplesImagesTests : IDisposable
         // A transparent red pixel, a half-transparent black one, and an opaque one.
         AddTransparent("a/1.png", new SKColor(255, 0, 0, 0), new SKColor(0, 0, 0, 128), new SKColor(10, 20, 30));
         _tree.Add("a/2.png", 1, 3, 1);
-        var (images, report) = FolderReport.Open(_tree.Request(DatasetKind.LabelledImages, Size));
+        var report = FolderReport.Create(_tree.Request(DatasetKind.LabelledImages, Size));
         Assert.Equal(1, report.Transparent);
         Assert.Equal(
             [255, 127, 10, 255, 127, 20, 255, 127, 30],
             ImageDecoder.Decode(File.ReadAllBytes(_tree.File("a/1.png"))).Levels
         );
-
-        // Earlier releases ignored the transparency and trained on the hidden
-        // colours. That was different data, so it must have a different hash.
-        Assert.NotEqual(HashAsBefore("classes", "a/1.png", "a/2.png"), images.Sha256);
     }
 
-    /// <summary>
-    /// Trials of release 0.3.1 can only be resumed if their data still has the same hash.
-    /// This hash covers the kind of data set, and the name and content of each file.
-    /// </summary>
     [Theory]
     [InlineData(DatasetKind.LabelledImages, "classes", "train/cat/b.png", "train/dog/a.png")]
-    [InlineData(DatasetKind.LabelledImages, "classes", "cat/b.png", "dog/a.png", "train/c.png")]
     [InlineData(DatasetKind.ImagePairs, "pairs", "train/1.png", "train/2.png")]
     [InlineData(DatasetKind.ImageDomains, "domains", "trainA/1.png", "trainB/2.png")]
-    public void Data_of_the_previous_release_keeps_its_hash(DatasetKind kind, string name, params string[] files)
+    public void The_hash_covers_the_kind_and_the_name_and_content_of_each_file(
+        DatasetKind kind,
+        string name,
+        params string[] files
+    )
     {
         foreach (var (i, file) in files.Index())
         {
             _tree.Add(file, i, 2 * Size, Size);
         }
 
-        Assert.Equal(HashAsBefore(name, files), DatasetCatalog.Open(_tree.Request(kind, Size)).Sha256);
+        Assert.Equal(ExpectedHash(name, files), DatasetCatalog.Open(_tree.Request(kind, Size)).Sha256);
     }
 
     [Fact]
@@ -230,7 +225,7 @@ public sealed class PeoplesImagesTests : IDisposable
         _tree.Add(name, png.ToArray());
     }
 
-    private string HashAsBefore(string kind, params string[] files)
+    private string ExpectedHash(string kind, params string[] files)
     {
         var lines = files.Select(file =>
             $"{Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(_tree.File(file))))}  {file}\n"
