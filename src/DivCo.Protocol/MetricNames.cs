@@ -5,6 +5,9 @@ namespace DivCo.Protocol;
 /// <summary>Names of a trial's metrics. They are part of the API.</summary>
 public static class MetricNames
 {
+    /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
+    public const int Version = 1;
+
     /// <summary>Discriminator loss of the step.</summary>
     public const string LossD = "loss_d";
 

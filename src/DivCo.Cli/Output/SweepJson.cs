@@ -46,6 +46,7 @@ internal static class SweepJson
             ),
             ["state"] = Display.Format(trial.State),
             ["reason"] = trial.Reason,
+            ["remark"] = NullIfEmpty(trial.Remark),
             ["step"] = trial.Step,
             ["steps"] = trial.Steps,
             ["rank"] = trial.HasRank ? trial.Rank : null,

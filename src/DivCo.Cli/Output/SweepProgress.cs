@@ -59,6 +59,11 @@ internal static class SweepEvents
                 yield return $"{trial.Id} {Display.Format(trial.State)}{drawn}{FormatReason(trial.Reason)}";
             }
 
+            if (trial.Remark.Length > 0 && trial.Remark != previous?.Remark)
+            {
+                yield return $"{trial.Id} {trial.Remark}";
+            }
+
             if (trial.Step > 0 && trial.Step != (previous?.Step ?? 0))
             {
                 yield return FormatProgress(trial, after.Spec);

@@ -265,6 +265,7 @@ internal static class SweepTables
                     withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
                 ),
                 (Display.Format(trial.State), Remark(trial)),
+                ("remark", trial.Remark),
             ]
         where line.Text.Length > 0
         select $"{trial.Id}  {line.What, -10}  {line.Text}";

@@ -256,6 +256,10 @@ public sealed record TrialRecord
     [Id(320)]
     public ReusedSteps? Reused { get; init; }
 
+    /// <inheritdoc cref="TrialState.Remark"/>
+    [Id(321)]
+    public string? Remark { get; init; }
+
     /// <summary>
     /// Time that the trial has spent waiting, training and so on. Null if the trial
     /// hasn't reported yet.

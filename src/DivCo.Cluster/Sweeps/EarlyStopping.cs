@@ -1,5 +1,8 @@
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -72,6 +75,24 @@ internal static class EarlyStopping
         }
 
         return null;
+    }
+
+    /// <summary>Lists the values that decide whether a trial with this many steps is halted early.</summary>
+    public static IEnumerable<NeededValues> ListNeeds(SweepSpec spec, int steps)
+    {
+        if (spec.EarlyTerminate is { Type: var type })
+        {
+            yield return new(
+                $"early_terminate: {type}",
+                [.. TrialScores.MetricsOf(spec).Select(metric => metric.Name)],
+                StoppingRules.Get(type).ListNeededSteps(Curves.Create(spec, []), steps)
+            );
+        }
+
+        if (spec.OnCollapse == SweepSpecRules.StopOnCollapse)
+        {
+            yield return new($"on_collapse: {spec.OnCollapse}", [MetricNames.SampleVariance], Steps: null);
+        }
     }
 
     private static CoordinatorState Resume(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)

@@ -92,6 +92,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
             Checkpoints = checkpoints,
             Values = SweepPlan.MergeValues(spec, trial.Values, checkpoints),
             Collapse = Complete(trial.Collapse, new CollapseWatch().Add(evaluated, trial.Resolved), shown?.Collapse),
+            Remark = shown?.Remark,
             Reused = shown?.Reused is { } reused ? new ReusedSteps(reused.TrialId, reused.Steps) : null,
         };
     }

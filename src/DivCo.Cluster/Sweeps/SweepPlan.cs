@@ -85,6 +85,7 @@ internal static class SweepPlan
                     StartedAt = report.StartedAt,
                     EndedAt = report.EndedAt,
                     Reused = report.Reused ?? trial.Reused,
+                    Remark = report.Remark ?? trial.Remark,
                     Times = report.Times ?? trial.Times,
                 };
             })
@@ -122,6 +123,7 @@ internal static class SweepPlan
             // Population-based training compares trials while they train, and starts them from
             // each other's checkpoints. So its trials can't reuse results of earlier trials.
             Fresh = state.Fresh || SearchMethods.Get(state.Spec.Method).Replaces,
+            Needs = [.. EarlyStopping.ListNeeds(state.Spec, resolved.Steps)],
             MaxHours = state.Spec.Limits.HasMaxTrialHours ? state.Spec.Limits.MaxTrialHours : null,
             Owner = state.SubmittedBy,
             Team = state.Team,

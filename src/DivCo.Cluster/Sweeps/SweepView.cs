@@ -190,6 +190,7 @@ internal static class SweepView
             Revision = (ulong)live.RevisionOf(trial.Index),
             Proposed = trial.Proposed,
             Judged = trial.Judged,
+            Remark = trial.Remark ?? "",
             Reused = trial.Reused is { } reused ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps } : null,
             TimeSpent = TimeSpentView.Create([trial]),
         };

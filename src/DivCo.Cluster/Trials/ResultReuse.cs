@@ -6,125 +6,142 @@ using DivCo.Training.Evaluation;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// Pure functions that decide whether a trial can take the results of an earlier one instead of training. With equal
-/// settings, data and arithmetic, and devices of the same hardware class, the trial would compute exactly the same results.
+/// Pure functions that decide whether a trial can take the results of an earlier one instead of training. With equal settings, data and
+/// arithmetic, and devices of the same hardware class, the trial would compute exactly the same weights. It takes the earlier trial's metrics only
+/// where it would compute the same ones. Its workers compute the others from the checkpoints.
 /// </summary>
 internal static class ResultReuse
 {
     /// <summary>
-    /// Returns a key for finding trials with equal weights. If two trials have the same key, their weights are equal at every
+    /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
     /// step that both of them reach. The key includes the number of steps only if the learning rate depends on the last step.
     /// </summary>
-    public static string KeyOf(TrialSpec trial) =>
-        TrialHash.Of(trial.Optimizer?.Schedule == "linear" ? trial : With(trial, steps: null));
+    public static string KeyOf(TrialSpec trial)
+    {
+        var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
+        training.ClearReportEvery();
+        training.Dataset?.ClearPath();
+        if (trial.Optimizer?.Schedule != "linear")
+        {
+            training.ClearSteps();
+        }
 
-    /// <summary>Returns the hash that the trial would have with a different number of steps.</summary>
-    public static string HashOf(TrialSpec trial, int steps) => TrialHash.Of(With(trial, steps));
+        return TrialHash.Of(training);
+    }
 
-    /// <summary>Chooses the results that a trial can take from an earlier one with the same key. Null if there are none.</summary>
+    /// <summary>Chooses the results that a trial can take from an earlier one with the same key.</summary>
+    /// <param name="history">The lines of the earlier trial's metrics.jsonl.</param>
     /// <param name="hardwareClass">
     /// Hardware class of the devices that would train the trial. Devices of one class compute equal results bit for bit.
     /// </param>
     /// <param name="data">Hashes of the images that the trial would be trained and evaluated on.</param>
-    /// <param name="maxHours">
-    /// Time limit of the trial, in hours. Null if there is none. With a limit, the
-    /// trial may end before its last step, so it takes complete results or none.
-    /// </param>
-    public static Reusable? Choose(
-        TrialSpec trial,
+    public static ReuseDecision Choose(
+        TrialOrder order,
         TrainedTrial earlier,
+        IReadOnlyList<MetricsLine> history,
         string hardwareClass,
-        TrialData data,
-        double? maxHours = null
+        TrialData data
     )
     {
-        // Don't reuse results if their metrics were computed with other test images: they can't be compared with this trial's metrics.
-        if (
-            earlier.Checkpoints.Any(checkpoint =>
-                checkpoint.Evaluation is { } figures && figures.TestSha256 != data.Test
-            )
-        )
-        {
-            return null;
-        }
-
-        List<WrittenCheckpoint> same =
-        [
-            .. from checkpoint in earlier.Checkpoints
-            let manifest = checkpoint.Manifest
-            where
-                manifest.Step <= trial.Steps
-                && manifest.HardwareClass == hardwareClass
-                && manifest.HasCurrentArithmetic
-                && manifest.Inexact != true
-                && manifest.DatasetSha256 == data.Train
-                && (manifest.LoadSize, manifest.Crop) == (data.LoadSize, data.Crop)
-            orderby manifest.Step, manifest.Epoch
-            group checkpoint by manifest.Step into step
-            select step.Last(),
-        ];
+        var trial = order.Trial;
+        var same = earlier
+            .Checkpoints.Where(one => FindObstacle(trial, one.Manifest, hardwareClass, data) is null)
+            .OrderBy(one => (one.Manifest.Step, one.Manifest.Epoch))
+            .GroupBy(one => one.Manifest.Step, (_, ofStep) => ofStep.Last())
+            .ToList();
         if (same.Count == 0)
         {
-            return null;
+            var obstacle = FindObstacle(trial, earlier.Checkpoints[0].Manifest, hardwareClass, data);
+            var isOtherProject =
+                earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train
+                && earlier.Trial.Dataset.Path != trial.Dataset.Path;
+            return new(
+                null,
+                isOtherProject ? null : $"trains from the beginning: {earlier.Id} has the same settings, but {obstacle}"
+            );
         }
 
-        var newest = same[^1];
-        var isWhole = newest.Manifest.Step == trial.Steps && (trial.Evaluation is null || HasEvaluation(newest));
-        return maxHours is { } hours && !(isWhole && earlier.Took?.TotalHours <= hours)
-            ? null
-            : new Reusable(
-                earlier.Id,
-                newest.Manifest.Step,
-                isWhole,
-                [.. same.Where(checkpoint => HasCheckpoint(trial, checkpoint.Manifest.Step))],
-                HasCheckpoint(trial, newest.Manifest.Step) ? null : newest
+        var valid = ValidValues.Find(trial, earlier, data);
+        same = same.ConvertAll(valid.Filter);
+        var reports = SelectReports(trial, earlier, history, same, valid);
+        var gap = order
+            .Needs.Select(need => FindGap(trial, need, reports, same))
+            .Where(one => one is not null)
+            .MinBy(one => one!.Step);
+        same.RemoveAll(one => one.Manifest.Step > gap?.Step);
+        var step = same.Count == 0 ? 0 : same[^1].Manifest.Step;
+        var remark = gap is null
+            ? DescribeHistory(earlier, history)
+            : $"trains again from step {step}: {gap.Need.Rule} needs {string.Join(" and ", gap.Need.Metrics)} at step {gap.Step}, which {earlier.Id} doesn't have";
+        if (same.Count == 0)
+        {
+            return new(null, remark);
+        }
+
+        // With a time limit, the trial may end before its last step. So it takes all steps or none.
+        if (order.MaxHours is { } hours && !(step == trial.Steps && earlier.Took?.TotalHours <= hours))
+        {
+            return new(
+                null,
+                $"trains from the beginning: {earlier.Id} has the same settings, but limits.max_trial_hours ({hours}) allows only results that were complete within that time"
             );
+        }
+
+        var own = same.FindAll(one => HasCheckpoint(trial, one.Manifest.Step));
+        var isWhole =
+            step == trial.Steps
+            && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
+        var start = HasCheckpoint(trial, step) ? null : same[^1];
+        return new(
+            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step)),
+            remark
+        );
+    }
+
+    /// <summary>
+    /// Sorts earlier trials, the newest first. Leaves out those whose weights differ from a newer one's, so that --fresh repairs a wrong result.
+    /// </summary>
+    public static IReadOnlyList<TrainedTrial> SelectTrusted(IEnumerable<TrainedTrial> earlier)
+    {
+        List<TrainedTrial> trusted = [];
+        foreach (var trial in earlier.OrderByDescending(trial => trial.Checkpoints.Max(one => one.Manifest.WrittenAt)))
+        {
+            if (trial.Checkpoints.All(one => FindDifference(one.Manifest, trusted) is null))
+            {
+                trusted.Add(trial);
+            }
+        }
+
+        return trusted;
+    }
+
+    /// <summary>Returns a message if a checkpoint should be equal to one of another trial with the same key, but isn't. Otherwise null.</summary>
+    public static string? FindDifference(CheckpointManifest own, IEnumerable<TrainedTrial> others)
+    {
+        return (
+            from trial in others
+            from other in trial.Checkpoints.Select(checkpoint => checkpoint.Manifest)
+            where own.Step == other.Step && own.StateSha256 != other.StateSha256
+            where own.Inexact != true && Conditions(own) == Conditions(other)
+            select $"differs from {trial.Id} at step {own.Step} (state_sha256 {own.StateSha256}, not {other.StateSha256}), although settings, images and "
+                + "hardware class are the same; a device may be faulty, check with divco verify; later trials reuse the newer result"
+        ).FirstOrDefault();
+
+        static string Conditions(CheckpointManifest one) =>
+            $"{one.HardwareClass} {one.Arithmetic} {one.Inexact} {one.DatasetSha256} {one.Preparation}";
     }
 
     public static bool HasCheckpoint(TrialSpec trial, int step) =>
         step == trial.Steps || step % trial.Checkpoint.Every == 0;
 
-    public static bool IsEvaluated(TrialSpec trial, int step) =>
+    private static bool IsEvaluated(TrialSpec trial, int step) =>
         trial.Evaluation is { } evaluation && (step == trial.Steps || step % evaluation.Every == 0);
-
-    /// <summary>
-    /// Returns true if a checkpoint needs no further evaluation: it has metrics, or there are no test images. A failed evaluation
-    /// leaves the SHA-256 of the test images and a reason, but no metrics. The next trial then evaluates the checkpoint again.
-    /// </summary>
-    public static bool HasEvaluation(WrittenCheckpoint checkpoint) =>
-        checkpoint.Evaluation is { } figures && (figures.Metrics.Count > 0 || figures.TestSha256 is null);
-
-    /// <summary>
-    /// Selects the reports of an earlier trial that this trial would have written too. The earlier trial may have more or fewer steps.
-    /// </summary>
-    public static IEnumerable<MetricsLine> SelectReports(
-        TrialSpec trial,
-        IEnumerable<MetricsLine> earlier,
-        int lastStep
-    )
-    {
-        foreach (var line in earlier.Where(line => line.Step <= lastStep))
-        {
-            var isDue = IsOfCheckpoint(line)
-                ? HasCheckpoint(trial, line.Step)
-                : line.Step == trial.Steps || line.Step % trial.ReportEvery == 0;
-            if (isDue)
-            {
-                yield return IsEvaluated(trial, line.Step)
-                    ? line
-                    : line with
-                    {
-                        Metrics = WithoutEvaluation(line.Metrics),
-                    };
-            }
-        }
-    }
 
     /// <summary>
     /// Returns the metrics of checkpoints whose files the earlier trial no longer
     /// has. Rules that compare trials need the metrics of every checkpoint.
     /// </summary>
-    /// <param name="reports">The result of <see cref="SelectReports"/>.</param>
+    /// <param name="reports">The reports that the new trial takes.</param>
     /// <param name="kept">Steps of the reused checkpoints.</param>
     /// <param name="epoch">Quorum epoch in the names of the reused checkpoints.</param>
     public static IEnumerable<CheckpointEntry> MetricsOfDropped(
@@ -156,41 +173,187 @@ internal static class ResultReuse
     /// <summary>Returns true if a line has the metrics of a checkpoint. Only such lines include the variance of samples.</summary>
     private static bool IsOfCheckpoint(MetricsLine line) => line.Metrics.ContainsKey(MetricNames.SampleVariance);
 
-    private static Dictionary<string, double> WithoutEvaluation(IReadOnlyDictionary<string, double> metrics) =>
-        metrics.Where(metric => !EvaluationMetrics.All.Contains(metric.Key)).ToDictionary();
-
-    private static TrialSpec With(TrialSpec trial, int? steps)
+    /// <summary>Returns why the trial wouldn't compute the weights of a checkpoint. Null if it would.</summary>
+    private static string? FindObstacle(
+        TrialSpec trial,
+        CheckpointManifest manifest,
+        string hardwareClass,
+        TrialData data
+    )
     {
-        var other = trial.Clone();
-        other.ClearSteps();
-        if (steps is { } number)
+        if ((manifest.DatasetSha256, manifest.LoadSize, manifest.Crop) != (data.Train, data.LoadSize, data.Crop))
         {
-            other.Steps = number;
+            return "other images";
         }
 
-        return other;
+        if (manifest.HardwareClass != hardwareClass || !manifest.HasCurrentArithmetic || manifest.Inexact == true)
+        {
+            return "another hardware class or the arithmetic of another release";
+        }
+
+        return manifest.Step > trial.Steps ? $"no checkpoint left up to step {trial.Steps}" : null;
+    }
+
+    private static bool IsComplete(TrialSpec trial, WrittenCheckpoint checkpoint) =>
+        checkpoint.HasSampleMetrics
+        && (checkpoint.Evaluation is not null || !IsEvaluated(trial, checkpoint.Manifest.Step));
+
+    /// <summary>Selects the reports that the trial would have written too, from the earlier trial's history and from its checkpoints.</summary>
+    private static List<MetricsLine> SelectReports(
+        TrialSpec trial,
+        TrainedTrial earlier,
+        IEnumerable<MetricsLine> history,
+        IEnumerable<WrittenCheckpoint> checkpoints,
+        ValidValues valid
+    )
+    {
+        var ofCheckpoints =
+            from checkpoint in checkpoints
+            where checkpoint.HasSampleMetrics
+            select new MetricsLine(
+                $"{earlier.Id}",
+                checkpoint.Manifest.Step,
+                checkpoint.Manifest.Epoch,
+                checkpoint.Metrics
+            );
+        return
+        [
+            .. history
+                .Concat(ofCheckpoints)
+                .Where(line =>
+                    IsOfCheckpoint(line) ? valid.Samples && HasCheckpoint(trial, line.Step) : IsReported(line.Step)
+                )
+                .Select(valid.Filter)
+                .DistinctBy(line => (line.Step, IsOfCheckpoint(line), line.Metrics.Count)),
+        ];
+
+        // If the earlier trial reported its losses at other steps, those are better than none.
+        bool IsReported(int step) =>
+            step == trial.Steps || step % trial.ReportEvery == 0 || trial.ReportEvery % earlier.Trial.ReportEvery != 0;
+    }
+
+    private static string? DescribeHistory(TrainedTrial earlier, IReadOnlyList<MetricsLine> history) =>
+        history.All(IsOfCheckpoint)
+            ? $"has only the losses of its checkpoints, because {earlier.Id} has no others in its metrics.jsonl"
+            : null;
+
+    /// <summary>Finds the first step whose values a rule needs, but which only training can supply. Null if there is none.</summary>
+    private static Gap? FindGap(
+        TrialSpec trial,
+        NeededValues need,
+        List<MetricsLine> reports,
+        List<WrittenCheckpoint> checkpoints
+    )
+    {
+        var known = reports
+            .Where(line => IsOfCheckpoint(line) && need.Metrics.All(line.Metrics.ContainsKey))
+            .Select(line => line.Step)
+            .ToHashSet();
+        var newest = checkpoints[^1].Manifest.Step;
+
+        // The sweep takes values in the order of their steps, and may drop all but the newest checkpoints before the workers get to them.
+        var computable = checkpoints
+            .Select(one => one.Manifest.Step)
+            .Where(step => HasCheckpoint(trial, step))
+            .TakeLast(trial.Checkpoint.KeepLast)
+            .Where(step => !known.Any(other => other > step && other <= newest))
+            .ToHashSet();
+        var every = need.Metrics.Any(MetricNames.IsEvaluated) ? trial.Evaluation.Every : trial.Checkpoint.Every;
+        return (need.Steps ?? Enumerable.Range(1, newest / every).Select(i => i * every))
+            .Where(step => step < newest && !known.Contains(step) && !computable.Contains(step))
+            .Select(step => new Gap(need, step))
+            .FirstOrDefault();
+    }
+
+    private sealed record Gap(NeededValues Need, int Step);
+
+    /// <summary>The kinds of an earlier trial's metrics that hold for a new trial too. Its losses always do.</summary>
+    private sealed record ValidValues(TrialSpec Trial, bool Samples, bool Evaluation)
+    {
+        public static ValidValues Find(TrialSpec trial, TrainedTrial earlier, TrialData data)
+        {
+            var isCurrent = earlier.MetricsVersion == MetricNames.Version;
+            var tests = earlier
+                .Checkpoints.Where(one => one.Evaluation is not null)
+                .Select(one => one.Evaluation!.TestSha256)
+                .Distinct();
+            var isSame = Equals(WithoutTiming(trial.Evaluation), WithoutTiming(earlier.Trial.Evaluation));
+            return new(trial, isCurrent, isCurrent && isSame && tests.SequenceEqual([data.Test]));
+        }
+
+        public WrittenCheckpoint Filter(WrittenCheckpoint checkpoint)
+        {
+            // A failed evaluation leaves the hash of the test images and a reason, but no metrics. The new trial tries again.
+            var hasFailed = checkpoint.Evaluation is { Metrics.Count: 0, TestSha256: not null };
+            var evaluation = HoldsEvaluation(checkpoint.Manifest.Step) && !hasFailed ? checkpoint.Evaluation : null;
+            var samples = Samples ? checkpoint.Samples : null;
+            return checkpoint with { Samples = samples, Evaluation = evaluation };
+        }
+
+        public MetricsLine Filter(MetricsLine line) =>
+            HoldsEvaluation(line.Step)
+                ? line
+                : line with
+                {
+                    Metrics = line.Metrics.Where(metric => !EvaluationMetrics.All.Contains(metric.Key)).ToDictionary(),
+                };
+
+        private bool HoldsEvaluation(int step) => Evaluation && IsEvaluated(Trial, step);
+
+        private static EvaluationSpec? WithoutTiming(EvaluationSpec? evaluation) =>
+            evaluation is null ? null : new(evaluation) { Every = 0, ImagesPerStep = 0 };
     }
 }
 
 /// <summary>The results that an earlier trial left in the results folder.</summary>
+/// <param name="MetricsVersion">The <see cref="MetricNames.Version"/> with which the trial began.</param>
 /// <param name="Took">Training time of the trial, from its first step on. Null if that's unknown.</param>
-/// <param name="Checkpoints">The trial's checkpoints, in any order.</param>
-internal sealed record TrainedTrial(TrialId Id, TimeSpan? Took, IReadOnlyList<WrittenCheckpoint> Checkpoints);
+/// <param name="Checkpoints">The trial's checkpoints, in any order. There is at least one.</param>
+/// <param name="Pictures">The steps that have a picture of samples.</param>
+internal sealed record TrainedTrial(
+    TrialId Id,
+    TrialSpec Trial,
+    int MetricsVersion,
+    TimeSpan? Took,
+    IReadOnlyList<WrittenCheckpoint> Checkpoints,
+    IReadOnlySet<int> Pictures
+);
+
+/// <summary>Values that one of a sweep's rules needs from every trial.</summary>
+/// <param name="Rule">The rule as a sweep file names it.</param>
+/// <param name="Steps">The steps at which the rule decides, in order. Null for all steps at which a trial computes the metrics.</param>
+[GenerateSerializer, Immutable]
+public sealed record NeededValues(
+    [property: Id(0)] string Rule,
+    [property: Id(1)] IReadOnlyList<string> Metrics,
+    [property: Id(2)] IReadOnlyList<int>? Steps
+);
+
+/// <param name="Found">The results to reuse. Null if there are none.</param>
+/// <param name="Remark">Why the trial takes less than users would expect. Null if it doesn't.</param>
+internal sealed record ReuseDecision(Reusable? Found, string? Remark)
+{
+    /// <summary>A value that is higher for better decisions. Results without a remark lack nothing. Without results, a remark explains why.</summary>
+    public (bool IsWhole, int Step, bool IsPreferred) Rank =>
+        Found is null ? (false, 0, Remark is not null) : (Found.IsWhole, Found.Step, Remark is null);
+}
 
 /// <summary>The part of an earlier trial's results that a new trial can reuse.</summary>
 /// <param name="Step">The last step that can be reused.</param>
 /// <param name="IsWhole">True if the new trial has nothing left to train or evaluate.</param>
-/// <param name="Checkpoints">Checkpoints that the new trial would have written too, ordered by step.</param>
+/// <param name="Checkpoints">Checkpoints that the new trial would have written too, ordered by step. They have only the metrics that hold for it.</param>
 /// <param name="Start">
 /// The newest reusable checkpoint, if the new trial itself writes none at this step.
 /// The new trial continues from it, but doesn't list it as its own. Otherwise null.
 /// </param>
+/// <param name="Reports">The lines of metrics.jsonl that hold for the new trial.</param>
 internal sealed record Reusable(
     TrialId From,
     int Step,
     bool IsWhole,
     IReadOnlyList<WrittenCheckpoint> Checkpoints,
-    WrittenCheckpoint? Start
+    WrittenCheckpoint? Start,
+    IReadOnlyList<MetricsLine> Reports
 );
 
 /// <summary>Results of an earlier trial that were copied to the folder of the trial that reuses them.</summary>

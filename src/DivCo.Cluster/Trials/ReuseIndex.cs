@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -8,12 +9,14 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>
 /// The index of trained trials in the results folder. It finds earlier trials with the same weights, and copies their
-/// results. For each trial that has ended, there is a small file <c>STEPS-INDEX-SWEEP</c> in <c>.divco/trained</c>,
+/// results. For each trial with a checkpoint, there is a small file <c>INDEX-SWEEP</c> in <c>.divco/trained</c>,
 /// in a folder named after the trial's <see cref="ResultReuse.KeyOf"/>. Before results are reused, the checkpoints
 /// themselves are checked. So a wrong or missing file costs time, but never gives a wrong result.
 /// </summary>
 internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogger log)
 {
+    private const int MaxBytes = 1 << 20;
+
     /// <summary>Records that a trial has checkpoints that others can reuse.</summary>
     /// <param name="took">Training time of the trial, from its first step on. Null if that's unknown.</param>
     public void Add(TrialId id, TrialSpec trial, TimeSpan? took)
@@ -22,10 +25,13 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         try
         {
             Directory.CreateDirectory(folder);
+            var file = Path.Combine(folder, $"{id.Index}-{id.Sweep}");
+            var version = ReadEntry(file)?.MetricsVersion ?? MetricNames.Version;
             File.WriteAllText(
-                Path.Combine(folder, $"{trial.Steps}-{id.Index}-{id.Sweep}"),
-                took?.TotalSeconds.ToString("0", CultureInfo.InvariantCulture) ?? ""
+                $"{file}.next",
+                JsonSerializer.Serialize(new Entry(TrialFile.Write(trial), version, took))
             );
+            File.Move($"{file}.next", file, overwrite: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -37,7 +43,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    /// <summary>Finds other trials with the same key, see <see cref="ResultReuse.KeyOf"/>. Those with the most steps come first.</summary>
+    /// <summary>Finds other trials with the same key, see <see cref="ResultReuse.KeyOf"/>.</summary>
     /// <param name="except">Trials to skip.</param>
     public IReadOnlyList<TrainedTrial> Find(TrialId id, TrialSpec trial, IReadOnlyList<TrialId> except)
     {
@@ -47,22 +53,36 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             :
             [
                 .. from file in Directory.EnumerateFiles(folder)
-                let name = Path.GetFileName(file).Split('-', 3)
-                where name.Length == 3 && int.TryParse(name[0], NumberStyles.None, null, out _)
-                let steps = int.Parse(name[0], CultureInfo.InvariantCulture)
-                let other = TrialId.TryParse($"{name[2]}/{name[1]}", out var parsed) ? parsed : id
+                let name = Path.GetFileName(file).Split('-', 2)
+                let other = TrialId.TryParse($"{name[^1]}/{name[0]}", out var parsed) ? parsed : id
                 where other != id && !except.Contains(other)
-                orderby steps descending, other.Sweep, other.Index
-                let found = Read(other, file, ResultReuse.HashOf(trial, steps))
+                let found = Read(other, file)
                 where found is not null
                 select found,
             ];
     }
 
+    /// <summary>Compares a trial's new checkpoint with those of other trials, see <see cref="ResultReuse.FindDifference"/>.</summary>
+    public string? FindDifference(TrialId id, TrialOrder order, string checkpoint)
+    {
+        var others = Find(id, order.Trial, except: []);
+        var folder = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
+        return others.Count > 0 && FindCheckpoint(folder, checkpoint, order.TrialHash) is { } own
+            ? ResultReuse.FindDifference(own.Manifest, others)
+            : null;
+    }
+
+    /// <summary>Reads a trial's metrics.jsonl. Empty if the file is gone.</summary>
+    public async Task<IReadOnlyList<MetricsLine>> ReadHistory(TrialId id) =>
+        await new MetricsReader(options.GetTrialFolders(id).Metrics, afterStep: 0)
+            .Read(CancellationToken.None)
+            .ToListAsync()
+            .ConfigureAwait(false);
+
     /// <summary>
     /// Copies the results of an earlier trial to the folder of the trial that reuses them. Returns null if the results are gone or can't be written.
     /// </summary>
-    public async Task<ReusedResults?> CopyResults(TrialId id, TrialOrder order, uint epoch, Reusable found)
+    public ReusedResults? CopyResults(TrialId id, TrialOrder order, uint epoch, Reusable found)
     {
         var (from, to) = (options.GetTrialFolders(found.From), options.GetTrialFolders(id));
         var (theirs, own) = (new CheckpointFolder(from.Checkpoints, time), new CheckpointFolder(to.Checkpoints, time));
@@ -77,16 +97,12 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         List<CheckpointEntry> taken = [];
         try
         {
-            var lines = await ReadReports(from.Metrics, epoch).ConfigureAwait(false);
             foreach (var checkpoint in found.Start is { } start ? found.Checkpoints.Append(start) : found.Checkpoints)
             {
-                var withMetrics =
-                    ResultReuse.IsEvaluated(order.Trial, checkpoint.Manifest.Step)
-                    && ResultReuse.HasEvaluation(checkpoint);
-                taken.Add(CheckpointEntry.From(own.LinkFrom(theirs, checkpoint, facts, withMetrics)));
+                taken.Add(CheckpointEntry.From(own.LinkFrom(theirs, checkpoint, facts)));
             }
 
-            List<MetricsLine> reports = [.. ResultReuse.SelectReports(order.Trial, lines, found.Step)];
+            List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
             CopyPictures(order.Trial, from.Samples, to.Samples, found.Step);
             return new ReusedResults(
@@ -132,40 +148,56 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    private static async Task<List<MetricsLine>> ReadReports(string path, uint epoch)
-    {
-        List<MetricsLine> lines = [];
-        await foreach (
-            var line in new MetricsReader(path, afterStep: 0).Read(CancellationToken.None).ConfigureAwait(false)
-        )
-        {
-            lines.Add(line with { Epoch = epoch });
-        }
-
-        return lines;
-    }
-
     /// <summary>
     /// Copies the sample images of the steps at which this trial writes checkpoints, and of the last step, because the trial may be stopped there.
     /// </summary>
     private static void CopyPictures(TrialSpec trial, string from, string to, int lastStep)
     {
         Directory.CreateDirectory(to);
-        foreach (var path in Directory.Exists(from) ? Directory.EnumerateFiles(from, "step-*.png") : [])
+        foreach (var (step, path) in ListPictures(from))
         {
-            var name = Path.GetFileName(path);
-            if (
-                int.TryParse(name["step-".Length..^".png".Length], NumberStyles.None, null, out var step)
-                && (step == lastStep || (step < lastStep && ResultReuse.HasCheckpoint(trial, step)))
-            )
+            if (step == lastStep || (step < lastStep && ResultReuse.HasCheckpoint(trial, step)))
             {
-                File.Copy(path, Path.Combine(to, name), overwrite: true);
+                File.Copy(path, Path.Combine(to, Path.GetFileName(path)), overwrite: true);
             }
         }
     }
 
+    private static IEnumerable<(int Step, string Path)> ListPictures(string folder)
+    {
+        foreach (var path in Directory.Exists(folder) ? Directory.EnumerateFiles(folder, "step-*.png") : [])
+        {
+            if (
+                int.TryParse(
+                    Path.GetFileName(path)["step-".Length..^".png".Length],
+                    NumberStyles.None,
+                    null,
+                    out var step
+                )
+            )
+            {
+                yield return (step, path);
+            }
+        }
+    }
+
+    /// <summary>Reads a file of the index. Null if it's missing or damaged.</summary>
+    private static Entry? ReadEntry(string file)
+    {
+        try
+        {
+            return new FileInfo(file) is { Exists: true, Length: <= MaxBytes }
+                ? JsonSerializer.Deserialize<Entry>(File.ReadAllBytes(file), JsonSerializerOptions.Strict)
+                : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Reads the results that a trial still has. Null if there are none.</summary>
-    private TrainedTrial? Read(TrialId id, string file, string hash)
+    private TrainedTrial? Read(TrialId id, string file)
     {
         var folder = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
         List<WrittenCheckpoint> checkpoints = [];
@@ -177,6 +209,18 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 return null;
             }
 
+            if (ReadEntry(file) is not { } entry)
+            {
+                return null;
+            }
+
+            var trial = TrialFile.Read(entry.Trial);
+            if (FolderOf(trial) != Path.GetDirectoryName(file))
+            {
+                return null;
+            }
+
+            var hash = TrialHash.Of(trial);
             foreach (var name in folder.ListNames())
             {
                 if (FindCheckpoint(folder, name, hash) is { } checkpoint)
@@ -185,12 +229,14 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 }
             }
 
-            var took = double.TryParse(File.ReadAllText(file), CultureInfo.InvariantCulture, out var seconds)
-                ? TimeSpan.FromSeconds(seconds)
-                : (TimeSpan?)null;
-            return checkpoints.Count == 0 ? null : new TrainedTrial(id, took, checkpoints);
+            var pictures = ListPictures(options.GetTrialFolders(id).Samples)
+                .Select(picture => picture.Step)
+                .ToHashSet();
+            return checkpoints.Count == 0
+                ? null
+                : new TrainedTrial(id, trial, entry.MetricsVersion, entry.Took, checkpoints, pictures);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             log.LogWarning("The results of {Trial} can't be read: {Message}", id, e.Message);
             return null;
@@ -215,4 +261,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         var key = ResultReuse.KeyOf(trial);
         return Path.Combine(options.Results, ".divco", "trained", key[..2], key);
     }
+
+    /// <param name="Trial">The trial in the format of <see cref="TrialFile"/>.</param>
+    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took);
 }

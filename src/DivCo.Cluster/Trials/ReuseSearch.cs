@@ -36,9 +36,12 @@ internal sealed class ReuseSearch(
 
     /// <summary>
     /// Trials that were already checked while this one waits for devices. The
-    /// next search skips them and checks only trials that have ended since then.
+    /// next search skips them and checks only trials that have appeared since then.
     /// </summary>
     private IReadOnlyList<TrialId> _seen = [];
+
+    /// <summary>Why the trial takes less than users would expect from the last search, see <see cref="ReuseDecision"/>. Null if it doesn't.</summary>
+    public string? Remark { get; private set; }
 
     /// <summary>
     /// Starts a search, or waits up to a second for the running one. Without devices, the trial takes only complete results, because
@@ -129,7 +132,7 @@ internal sealed class ReuseSearch(
     {
         var order = state.Order!;
         var except = device is null ? _seen : [];
-        var earlier = await Task.Run(() => reuseIndex.Find(id, order.Trial, except));
+        var earlier = await Task.Run(() => ResultReuse.SelectTrusted(reuseIndex.Find(id, order.Trial, except)));
         if (earlier.Count == 0)
         {
             return null;
@@ -142,32 +145,32 @@ internal sealed class ReuseSearch(
         }
 
         _seen = [.. _seen, .. earlier.Select(trial => trial.Id)];
-        List<Reusable> found = [];
+        List<ReuseDecision> decisions = [];
         foreach (var candidate in candidates)
         {
             if (await Read(candidate, order.Trial, isLeased: device is not null) is { } data)
             {
-                found.AddRange(
-                    earlier
-                        .Select(trial =>
-                            ResultReuse.Choose(order.Trial, trial, candidate.HardwareClass, data, order.MaxHours)
-                        )
-                        .OfType<Reusable>()
-                        .Where(reusable => reusable.IsWhole || device is not null)
-                );
+                foreach (
+                    var trial in earlier.TakeWhile(_ => decisions is not [.., { Found.IsWhole: true, Remark: null }])
+                )
+                {
+                    var history = await reuseIndex.ReadHistory(trial.Id);
+                    decisions.Add(ResultReuse.Choose(order, trial, history, candidate.HardwareClass, data));
+                }
             }
         }
 
-        foreach (
-            var reusable in found
-                .OrderByDescending(reusable => reusable.IsWhole)
-                .ThenByDescending(reusable => reusable.Step)
-        )
+        var bestFirst = decisions
+            .Where(decision => decision.Found is { IsWhole: true } || device is not null)
+            .OrderByDescending(decision => decision.Rank);
+        foreach (var (reusable, remark) in bestFirst)
         {
-            if (
-                await Task.Run(() => reuseIndex.CopyResults(id, order, state.Quorum.Epoch + 1, reusable)) is { } results
-            )
+            var results = reusable is null
+                ? null
+                : await Task.Run(() => reuseIndex.CopyResults(id, order, state.Quorum.Epoch + 1, reusable));
+            if (reusable is null || results is not null)
             {
+                Remark = remark;
                 return results;
             }
         }

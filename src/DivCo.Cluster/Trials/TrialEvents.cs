@@ -17,6 +17,11 @@ internal static class TrialEvents
     public static TrialState AddEvents(TrialState before, TrialState after, int step, DateTimeOffset now)
     {
         List<TrialEvent> events = [];
+        if (after.Remark is { } remark && remark != before.Remark)
+        {
+            Add("remark", step, remark);
+        }
+
         if (after.Reused is not null && before.Reused is null)
         {
             // If the trial reused all results, it has already ended. Its last event says the same, so don't add this one.

@@ -45,6 +45,9 @@ internal sealed class TrialGrain(
     private TrialDecision? _lastDecision;
     private Obstacle? _writeObstacle;
     private TrialTimes _times = null!;
+    private ReuseSearch? _reuseSearch;
+    private bool _isIndexed;
+    private bool _differs;
 
     private TrialState State => record.State;
 
@@ -55,10 +58,11 @@ internal sealed class TrialGrain(
     {
         _id = TrialId.Parse(this.GetPrimaryKeyString());
         _metrics = await TrialMetrics.Open(_id, options.GetTrialFolders(_id).Metrics, time);
+        _reuseSearch = _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log);
         _environment = new TrialEnvironment(
             _id,
             trial => new CheckpointFolder(options.GetTrialFolders(trial).Checkpoints, time),
-            _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log),
+            _reuseSearch,
             GrainFactory,
             silos,
             time
@@ -133,6 +137,7 @@ internal sealed class TrialGrain(
             async () =>
             {
                 await _metrics.Add(epoch, checkpoint);
+                await CompareWithEarlier(checkpoint);
                 await Write(TrialLifecycle.AddProposal(State, checkpoint));
             },
             log
@@ -233,6 +238,29 @@ internal sealed class TrialGrain(
         }
     }
 
+    /// <summary>Lets other trials find a new checkpoint, even if this trial never ends. Reports it if they have other weights at the same step.</summary>
+    private async Task CompareWithEarlier(CheckpointEntry checkpoint)
+    {
+        if (_reuseIndex is null || _differs || checkpoint.Step <= State.Reused?.Steps)
+        {
+            return;
+        }
+
+        var order = State.Order!;
+        if (!_isIndexed)
+        {
+            _reuseIndex.Add(_id, order.Trial, took: null);
+            _isIndexed = true;
+        }
+
+        if (await Task.Run(() => _reuseIndex.FindDifference(_id, order, checkpoint.Name)) is { } difference)
+        {
+            log.LogWarning("{Trial} {Difference}", _id, difference);
+            await Write(State with { Remark = difference });
+            _differs = true;
+        }
+    }
+
     /// <summary>Lets later trials with the same settings find the results of this one, which has ended.</summary>
     private void AddToReuseIndex()
     {
@@ -271,6 +299,7 @@ internal sealed class TrialGrain(
                 : TrialTimes.Begin(time.GetUtcNow(), hasTrained: next.Proposals.Count > 0);
         }
 
+        next = next with { Remark = next.Remark ?? before.Remark ?? _reuseSearch?.Remark };
         next = TrialEvents.AddEvents(before, next, _metrics.Step, time.GetUtcNow()) with { Times = _times };
         using var span = Traces
             .Begin($"trial {ClusterTelemetry.ToSnakeCase(next.Phase)}", next.Trace)

@@ -46,6 +46,10 @@ public sealed record TrialOrder(
     [Id(320)]
     public bool Fresh { get; init; }
 
+    /// <summary>Values that the sweep's decisions need. The trial reuses earlier results only as far as it can supply them.</summary>
+    [Id(322)]
+    public IReadOnlyList<NeededValues> Needs { get; init; } = [];
+
     /// <summary>Maximum training time, in hours. Null if there is no limit.</summary>
     [Id(321)]
     public double? MaxHours { get; init; }
@@ -128,6 +132,10 @@ public sealed record TrialReport(
     [Id(320)]
     public ReusedSteps? Reused { get; init; }
 
+    /// <inheritdoc cref="TrialState.Remark"/>
+    [Id(321)]
+    public string? Remark { get; init; }
+
     /// <summary>Time that the trial has spent in each state until now.</summary>
     [Id(360)]
     public TrialTimes? Times { get; init; }
@@ -155,6 +163,7 @@ public sealed record TrialReport(
             Waiting = status.Waiting,
             HasProblem = status.HasProblem,
             Reused = state.Reused,
+            Remark = state.Remark,
             Times = times,
         };
 }

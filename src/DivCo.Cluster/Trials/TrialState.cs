@@ -62,7 +62,11 @@ public sealed record TrialState
     [Id(321)]
     public CheckpointEntry? Start { get; init; }
 
-    /// <summary>Time that the trial had spent in each state when this record was written.  Null until the record is first written.</summary>
+    /// <summary>Why the trial repeats the training of an earlier one, or that its result differs from it. Null if there is nothing to say.</summary>
+    [Id(322)]
+    public string? Remark { get; init; }
+
+    /// <summary>Time that the trial had spent in each state when this record was written. Null until the record is first written.</summary>
     [Id(360)]
     public TrialTimes? Times { get; init; }
 

@@ -130,18 +130,12 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// copies if the file system doesn't support links. So either checkpoint can be deleted without damaging the other.
     /// </summary>
     /// <param name="other">Checkpoint folder of the other trial.</param>
-    /// <param name="found">The other trial's checkpoint.</param>
+    /// <param name="found">The other trial's checkpoint, with the metrics to copy.</param>
     /// <param name="own">Facts of this trial: its id, hash, epoch and <c>trial.json</c>. The rest is taken from the other checkpoint.</param>
-    /// <param name="withFigures">True to copy the evaluation results too.</param>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be read or written, for example because the other one was deleted. The message names the file and the reason.
     /// </exception>
-    public WrittenCheckpoint LinkFrom(
-        CheckpointFolder other,
-        WrittenCheckpoint found,
-        CheckpointFacts own,
-        bool withFigures
-    )
+    public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
     {
         ArgumentNullException.ThrowIfNull(other);
         ArgumentNullException.ThrowIfNull(found);
@@ -184,7 +178,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
                 ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
                 : Existing(final, manifest);
             shared = found.Samples is { } samples ? AddSampleMetrics(shared, samples.Metrics) : shared;
-            return withFigures && found.Evaluation is { } figures
+            return found.Evaluation is { } figures
                 ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256)
                 : shared;
         }

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -25,7 +26,6 @@ public sealed class ResultReuseTests
     [Fact]
     public void With_other_hardware_arithmetic_or_images_a_trial_is_trained_again()
     {
-        Assert.Null(Choose(Trial(100)));
         Assert.Null(Choose(Trial(100), Changed(manifest => manifest with { HardwareClass = "cpu avx512" })));
         Assert.Null(Choose(Trial(100), Changed(manifest => manifest with { Arithmetic = 2 })));
         Assert.Null(Choose(Trial(100), Changed(manifest => manifest with { Inexact = true })));
@@ -35,14 +35,11 @@ public sealed class ResultReuseTests
 
         // The SHA-256 of an image folder covers only the files. So the trials must also agree on how images are resized and cropped.
         var squeezed = _data with { LoadSize = 32, Crop = false };
-        var earlier = new TrainedTrial(
-            new TrialId("earlier", 0),
-            null,
-            [Changed(manifest => manifest with { LoadSize = 32, Crop = false })]
-        );
-        Assert.NotNull(ResultReuse.Choose(Trial(100), earlier, Hardware, squeezed));
-        Assert.Null(ResultReuse.Choose(Trial(100), earlier, Hardware, squeezed with { Crop = true }));
-        Assert.Null(ResultReuse.Choose(Trial(100), earlier, Hardware, squeezed with { LoadSize = 36 }));
+        var earlier = Earlier(Trial(100), Changed(manifest => manifest with { LoadSize = 32, Crop = false }));
+        Assert.NotNull(Decide(Order(Trial(100)), earlier, data: squeezed).Found);
+        Assert.Null(Decide(Order(Trial(100)), earlier, data: squeezed with { Crop = true }).Found);
+        var refused = Decide(Order(Trial(100)), earlier, data: squeezed with { LoadSize = 36 });
+        Assert.Equal((false, true), (refused.Found is not null, refused.Remark is not null));
 
         static WrittenCheckpoint Changed(Func<CheckpointManifest, CheckpointManifest> change) =>
             Checkpoint(100) with
@@ -59,7 +56,26 @@ public sealed class ResultReuseTests
         Assert.True(Choose(trial, Judged(100, "test images", ("recall", 0.5)))!.IsWhole);
         Assert.False(Choose(trial, Judged(100, "test images"))!.IsWhole); // no metrics, because the evaluation failed
         Assert.False(Choose(trial, Checkpoint(100))!.IsWhole);
-        Assert.Null(Choose(trial, Judged(50, "other test images"), Checkpoint(100)));
+
+        var otherTest = Choose(trial, Judged(100, "other test images", ("recall", 0.5)))!;
+        Assert.Equal(
+            (false, 100, (CheckpointEvaluation?)null),
+            (otherTest.IsWhole, otherTest.Step, otherTest.Checkpoints[0].Evaluation)
+        );
+
+        var earlier = Earlier(trial, Judged(100, "test images", ("recall", 0.5)));
+        Assert.True(Decide(Order(new(trial) { Evaluation = new() { Every = 10 } }), earlier).Found!.IsWhole);
+        Assert.False(
+            Decide(
+                Order(
+                    new(trial)
+                    {
+                        Evaluation = new() { Every = 50, Samples = 200 },
+                    }
+                ),
+                earlier
+            ).Found!.IsWhole
+        );
 
         static WrittenCheckpoint Judged(int step, string test, params (string Name, double Value)[] metrics) =>
             Checkpoint(step) with
@@ -94,7 +110,6 @@ public sealed class ResultReuseTests
     public void Steps_do_not_matter_unless_the_learning_rate_depends_on_the_last_one()
     {
         Assert.Equal(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(Trial(300)));
-        Assert.Equal(TrialHash.Of(Trial(300)), ResultReuse.HashOf(Trial(100), 300));
         var (shorter, longer, other) = (Trial(100), Trial(300), Trial(100));
         shorter.Optimizer.Schedule = longer.Optimizer.Schedule = "linear";
         other.Seed++;
@@ -113,12 +128,8 @@ public sealed class ResultReuseTests
     [InlineData(300, 0.5, false)]
     public void With_a_time_limit_only_a_whole_trial_that_kept_to_it_is_taken(int steps, double? took, bool isTaken)
     {
-        var earlier = new TrainedTrial(
-            new TrialId("earlier", 0),
-            took is { } hours ? TimeSpan.FromHours(hours) : null,
-            [Checkpoint(100)]
-        );
-        Assert.Equal(isTaken, ResultReuse.Choose(Trial(steps), earlier, Hardware, _data, maxHours: 1) is not null);
+        var earlier = Earlier(Trial(100), Checkpoint(100)) with { Took = took * TimeSpan.FromHours(1) };
+        Assert.Equal(isTaken, Decide(Order(Trial(steps)) with { MaxHours = 1 }, earlier).Found is not null);
     }
 
     [Fact]
@@ -138,7 +149,11 @@ public sealed class ResultReuseTests
             Line(65, ("loss_g", 7), ("sample_variance", 0.7)),
         ];
 
-        var reports = ResultReuse.SelectReports(trial, earlier, lastStep: 65).ToList();
+        var last = Checkpoint(65) with
+        {
+            Evaluation = new("", new Dictionary<string, double>(), new Dictionary<string, string>(), _data.Test),
+        };
+        var reports = Decide(Order(trial), Earlier(trial, last), earlier).Found!.Reports;
         Assert.Equal([10, 20, 20, 40, 40, 60], reports.Select(line => line.Step));
         Assert.Equal(["loss_g", "sample_variance"], reports[^1].Metrics.Keys.Order(StringComparer.Ordinal));
 
@@ -148,8 +163,103 @@ public sealed class ResultReuseTests
         Assert.Equal((0.9, true), (dropped[1].Metrics["recall"], dropped[1].HasOnlyMetrics));
     }
 
+    [Fact]
+    public void The_key_has_only_what_decides_the_weights()
+    {
+        var other = new TrialSpec(Trial(100))
+        {
+            ReportEvery = 7,
+            Checkpoint = new()
+            {
+                Every = 7,
+                KeepLast = 9,
+                KeepBest = 9,
+            },
+            Evaluation = new() { Every = 14 },
+        };
+        other.Dataset.Path = "/moved";
+        Assert.Equal(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(other));
+        other.Dataset.Flip = !other.Dataset.Flip;
+        Assert.NotEqual(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(other));
+    }
+
+    [Fact]
+    public void After_a_release_has_corrected_a_metric_only_weights_and_losses_are_reused()
+    {
+        var earlier = Earlier(Trial(100), Checkpoint(100)) with { MetricsVersion = MetricNames.Version - 1 };
+        var found = Decide(
+            Order(Trial(100)),
+            earlier,
+            [Line(90, ("loss_g", 1)), Line(90, ("sample_variance", 1))]
+        ).Found!;
+        Assert.Equal((false, 100), (found.IsWhole, found.Step));
+        Assert.Empty(Assert.Single(found.Checkpoints).Metrics);
+        Assert.Equal(["loss_g"], found.Reports.SelectMany(line => line.Metrics.Keys));
+    }
+
+    /// <summary>The earlier trial wasn't evaluated. It has the sample metrics of every tenth step, and the checkpoints 20, 90 and 100.</summary>
+    [Theory]
+    [InlineData("asha", "diversity", 30, 10, 100)]
+    [InlineData("asha", "diversity", 25, 5, 20)] // the rung at step 25 lies between its checkpoints
+    [InlineData("asha", "recall", 90, 10, 100)] // the workers evaluate the checkpoint of the rung
+    [InlineData("asha", "recall", 30, 10, 20)]
+    [InlineData("asha", "recall", 10, 10, 0)]
+    [InlineData("median", "diversity", 30, 20, 100)]
+    [InlineData("median", "diversity", 30, 5, 0)]
+    public void A_trial_trains_again_only_if_a_decision_needs_a_step_that_is_gone(
+        string rule,
+        string metric,
+        int minSteps,
+        int every,
+        int reused
+    )
+    {
+        var spec = Specs.Random().Clone();
+        spec.EarlyTerminate = new()
+        {
+            Type = rule,
+            MinSteps = minSteps,
+            Eta = 3,
+        };
+        spec.Metric.Name = metric;
+        (spec.Trial.Steps, spec.Trial.Checkpoint.Every, spec.Trial.Checkpoint.KeepLast) = (100, every, 2);
+        spec.Trial.Evaluation = new() { Every = every };
+        var history = Enumerable
+            .Range(1, 10)
+            .Select(i => Line(10 * i, ("diversity", 1), ("sample_variance", 1)))
+            .Append(Line(100, ("loss_g", 1)));
+        var order = Order(spec.Trial) with { Needs = [.. EarlyStopping.ListNeeds(spec, 100)] };
+
+        var (found, remark) = Decide(
+            order,
+            Earlier(Trial(100), Checkpoint(20), Checkpoint(90), Checkpoint(100)),
+            [.. history]
+        );
+        Assert.Equal((reused, reused < 100), (found?.Step ?? 0, remark is not null));
+        Assert.All(found?.Reports ?? [], line => Assert.InRange(line.Step, 1, reused));
+    }
+
     private static Reusable? Choose(TrialSpec trial, params WrittenCheckpoint[] checkpoints) =>
-        ResultReuse.Choose(trial, new TrainedTrial(new TrialId("earlier", 0), null, checkpoints), Hardware, _data);
+        Decide(Order(trial), Earlier(trial, checkpoints)).Found;
+
+    private static ReuseDecision Decide(
+        TrialOrder order,
+        TrainedTrial earlier,
+        MetricsLine[]? history = null,
+        TrialData? data = null
+    ) => ResultReuse.Choose(order, earlier, history ?? [], Hardware, data ?? _data);
+
+    private static TrialOrder Order(TrialSpec trial) => new(1, TrialHash.Of(trial), trial, new Resources(), false, []);
+
+    private static TrainedTrial Earlier(TrialSpec trial, params WrittenCheckpoint[] checkpoints) =>
+        new(
+            new TrialId("earlier", 0),
+            trial,
+            MetricNames.Version,
+            null,
+            checkpoints,
+            checkpoints.Select(one => one.Manifest.Step).ToHashSet()
+        );
 
     private static TrialSpec Trial(int steps)
     {
@@ -182,5 +292,12 @@ public sealed class ResultReuseTests
                 _data.Train,
                 Arithmetic: CheckpointManifest.CurrentArithmetic
             )
-        );
+        )
+        {
+            Samples = new(
+                "",
+                new Dictionary<string, double> { ["diversity"] = 1, ["sample_variance"] = 1 },
+                new Dictionary<string, string>()
+            ),
+        };
 }

@@ -36,7 +36,7 @@ public sealed class ReuseIndexTests : IDisposable
         Assert.Equal((_earlier, 1.5), (found.Id, found.Took!.Value.TotalHours));
         var taken = await Take(longer, found);
         Assert.Equal(["step-000090-e1", "step-000100-e1"], taken!.Checkpoints.Select(entry => entry.Name));
-        Assert.Equal(2, Assert.Single(taken.Reports).Metrics["loss_g"]);
+        Assert.Equal(2, taken.Reports[0].Metrics["loss_g"]);
         var own = new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints);
         own.Verify("step-000100-e1", TrialHash.Of(longer));
     }
@@ -84,12 +84,51 @@ public sealed class ReuseIndexTests : IDisposable
             );
     }
 
+    [Fact]
+    public async Task Without_its_history_and_pictures_an_earlier_trial_gives_its_checkpoints_but_is_not_whole()
+    {
+        Write(100);
+        _folder.Trained.Add(_earlier, _trial, null);
+        Directory.Delete(_folder.Options.GetTrialFolders(_earlier).Samples, recursive: true);
+        var taken = await Take(_trial, Assert.Single(_folder.Trained.Find(_later, _trial, [])));
+        Assert.Equal((false, 100), (taken!.IsWhole, Assert.Single(taken.Reports).Step));
+    }
+
+    [Fact]
+    public void A_trial_whose_weights_differ_from_an_earlier_ones_is_told_so_and_replaces_it()
+    {
+        _folder.Write(_earlier, _trial, 90);
+        _folder.Write(_earlier, _trial, 100);
+        _folder.Trained.Add(_earlier, _trial, null);
+        var order = new TrialOrder(1, TrialHash.Of(_trial), _trial, new Resources(), false, []);
+        Assert.Null(_folder.Trained.FindDifference(_later, order, _folder.Write(_later, _trial, 90).Name));
+
+        var other = _folder.Write(_later, _trial, 100, weight: 1);
+        Assert.Contains(
+            $"{_earlier}",
+            _folder.Trained.FindDifference(_later, order, other.Name),
+            StringComparison.Ordinal
+        );
+        _folder.Trained.Add(_later, _trial, null);
+        var both = _folder.Trained.Find(new TrialId("third", 0), _trial, []);
+        Assert.Equal(2, both.Count);
+        Assert.Equal(_later, Assert.Single(ResultReuse.SelectTrusted(both)).Id);
+    }
+
     public void Dispose() => _folder.Dispose();
 
-    private Task<ReusedResults?> Take(TrialSpec trial, TrainedTrial found, string? test = null)
+    private async Task<ReusedResults?> Take(TrialSpec trial, TrainedTrial found, string? test = null)
     {
         var order = new TrialOrder(1, TrialHash.Of(trial), trial, new Resources(), false, []);
-        var reusable = ResultReuse.Choose(trial, found, TrainedFolder.Hardware, new TrialData("images", test))!;
+        var reusable = ResultReuse
+            .Choose(
+                order,
+                found,
+                await _folder.Trained.ReadHistory(found.Id),
+                TrainedFolder.Hardware,
+                new TrialData("images", test)
+            )
+            .Found!;
         return _folder.Trained.CopyResults(_later, order, 1, reusable);
     }
 

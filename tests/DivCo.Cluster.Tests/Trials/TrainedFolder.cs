@@ -43,10 +43,20 @@ internal sealed class TrainedFolder : IDisposable
 
     public ReuseIndex Trained { get; }
 
-    /// <summary>Writes a checkpoint that claims to be trained on the data set "images".</summary>
-    public WrittenCheckpoint Write(TrialId id, TrialSpec trial, int step) =>
+    /// <summary>Writes a checkpoint with its picture and sample metrics. It claims to be trained on the data set "images".</summary>
+    public WrittenCheckpoint Write(TrialId id, TrialSpec trial, int step, float weight = 0)
+    {
+        var samples = Directory.CreateDirectory(Options.GetTrialFolders(id).Samples).FullName;
+        File.WriteAllBytes(Path.Combine(samples, $"step-{step:D6}.png"), []);
+        var metrics = new Dictionary<string, double> { [MetricNames.Diversity] = 1, [MetricNames.SampleVariance] = 1 };
+        return CheckpointFolder.AddSampleMetrics(WriteWeights(id, trial, step, weight), metrics);
+    }
+
+    public void Dispose() => _folder.Dispose();
+
+    private WrittenCheckpoint WriteWeights(TrialId id, TrialSpec trial, int step, float weight) =>
         new CheckpointFolder(Options.GetTrialFolders(id).Checkpoints).Write(
-            new TrainingSnapshot(step, [new TensorRecord("weight", [1], new float[] { step })], []),
+            new TrainingSnapshot(step, [new TensorRecord("weight", [1], new float[] { step + weight })], []),
             new CheckpointFacts(
                 id.ToString(),
                 TrialHash.Of(trial),
@@ -57,6 +67,4 @@ internal sealed class TrainedFolder : IDisposable
                 "images"
             )
         );
-
-    public void Dispose() => _folder.Dispose();
 }

@@ -103,7 +103,7 @@ public sealed class TrialLifecycleTests
         Assert.False(TrialLifecycle.MayReuseResults(state with { Order = Order(run: 1, Specs.Checkpoint(10, 1)) }));
         Assert.False(TrialLifecycle.MayReuseResults(state with { StartedAt = DateTimeOffset.UnixEpoch }));
 
-        var found = new Reusable(new TrialId("earlier", 3), 20, isWhole, [], null);
+        var found = new Reusable(new TrialId("earlier", 3), 20, isWhole, [], null, []);
         var taken = new ReusedResults(found, 1, [Specs.Checkpoint(20, 1)], null, []);
         var decision = TrialLifecycle.Next(
             state,

@@ -57,6 +57,11 @@ public sealed class MovedProjectTests
         string[] run = ["run", "sweep.yaml", "--devices", "cpu:1", "--output", "json"];
         var fresh = Hashes.From(await scenario.Run([.. run, "--results", "elsewhere"]));
 
+        var unnamed = await scenario.Run(run);
+        Assert.Equal(fresh, Hashes.From(unnamed));
+        var reused = await scenario.Run("why", $"{unnamed.Json.GetProperty("id")}/0");
+        Assert.Contains("mine/0", reused.Output, StringComparison.Ordinal);
+
         Assert.Equal(fresh, Hashes.From(await scenario.Run([.. run, "--id", "mine"])));
         Assert.Contains("step-000003-e1", CheckpointFiles.Names(scenario, "mine"));
     }

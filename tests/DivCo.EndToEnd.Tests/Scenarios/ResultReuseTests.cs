@@ -40,12 +40,52 @@ public sealed class ResultReuseTests
         why = await scenario.Run("why", "longer/0");
         Assert.Contains("10 steps of second/0", why.Output, StringComparison.Ordinal);
         Assert.All(fresh.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
+        Assert.All(fresh.Status.Trials, trial => Assert.Empty(trial.Remark));
 
         // If one image differs, the trial is trained again.
         GreyPng.Write(Path.Combine(images, "b", "7.png"), 255);
         var changed = await (await scenario.Submit(Spec(images, steps: 10), "--id", "changed")).WaitForSuccess();
         Assert.All(changed.Status.Trials, trial => Assert.NotNull(trial.StartedAt));
+        Assert.All(changed.Status.Trials, trial => Assert.NotEmpty(trial.Remark));
         Assert.Empty(Table(changed).Intersect(Table(second)));
+    }
+
+    [Fact]
+    public async Task With_evaluation_and_other_checkpoints_the_kept_ones_are_reused_and_evaluated()
+    {
+        await using var scenario = new Scenario { TakesEarlierResults = true };
+        await scenario.Server("only", devices: 1);
+        var plain = Specs.Tiny(steps: 12, workers: 1, every: 4);
+        var evaluated =
+            Specs.Tiny(steps: 12, workers: 1, every: 8).Replace("report_every: 2", "report_every: 4")
+            + "\n    evaluation: {samples: 100, features: none}";
+        await (await scenario.Submit(plain, "--id", "plain")).WaitForSuccess();
+        Directory.Delete(Path.Combine(scenario.Results, "plain", "trials", "0", "samples"), recursive: true);
+
+        var reused = await scenario.Submit(evaluated, "--id", "reused");
+        var trial = (await reused.WaitForSuccess()).Status.Trials[0];
+        Assert.Equal(("plain/0", 12, 12), (trial.Reused.TrialId, trial.Reused.Steps, trial.Step));
+        Assert.True(File.Exists(trial.Sample));
+
+        var fresh = await scenario.Submit(evaluated, "--id", "fresh", "--fresh");
+        await fresh.WaitForSuccess();
+        Assert.Equal(await ListResults(fresh), await ListResults(reused));
+
+        // A stopping rule needs the metrics of step 2, which no trial has saved.
+        var judged = evaluated
+            .Replace("every: 8", "every: 2")
+            .Replace("features: none", "features: none, images_per_step: 500")
+            .Replace("  limits:", "  early_terminate: {type: median}\n  limits:");
+        trial = (await (await scenario.Submit(judged, "--id", "judged")).WaitForSuccess()).Status.Trials[0];
+        Assert.Equal((true, true), (trial.Reused is null, trial.Remark.Length > 0));
+
+        static async Task<List<string>> ListResults(SweepDriver sweep) =>
+            [
+                .. from checkpoint in await sweep.ListCheckpoints()
+                from metric in checkpoint.Metrics.OrderBy(metric => metric.Key, StringComparer.Ordinal)
+                where metric.Key != "samples_per_s"
+                select $"{checkpoint.Step} {checkpoint.StateSha256} {metric.Key} {metric.Value:R}",
+            ];
     }
 
     /// <summary>Returns the displayed values and the hashes of each trial.</summary>

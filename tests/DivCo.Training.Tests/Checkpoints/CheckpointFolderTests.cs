@@ -166,11 +166,8 @@ public sealed class CheckpointFolderTests : IDisposable
                 Trial = "{}",
             };
 
-            WrittenCheckpoint second = other.LinkFrom(_checkpoints, first, own, withFigures: true);
-            Assert.Equal(
-                second.ManifestSha256,
-                other.LinkFrom(_checkpoints, first, own, withFigures: true).ManifestSha256
-            );
+            WrittenCheckpoint second = other.LinkFrom(_checkpoints, first, own);
+            Assert.Equal(second.ManifestSha256, other.LinkFrom(_checkpoints, first, own).ManifestSha256);
 
             CheckpointFolder left = deletesFirst ? other : _checkpoints;
             Assert.True((deletesFirst ? _checkpoints : other).Delete(deletesFirst ? first.Name : second.Name));
@@ -190,13 +187,9 @@ public sealed class CheckpointFolderTests : IDisposable
         var other = new CheckpointFolder(_folder.File("other", "checkpoints"));
         WrittenCheckpoint first = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
         File.WriteAllText(Path.Combine(first.Path, "weights.safetensors"), "damaged");
-        var damaged = Assert.Throws<CheckpointException>(() =>
-            other.LinkFrom(_checkpoints, first, Samples.Facts(), true)
-        );
+        var damaged = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
         Assert.True(_checkpoints.Delete(first.Name));
-        var missing = Assert.Throws<CheckpointException>(() =>
-            other.LinkFrom(_checkpoints, first, Samples.Facts(), true)
-        );
+        var missing = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
         Assert.Equal((CheckpointFault.Damaged, CheckpointFault.Missing), (damaged.Fault, missing.Fault));
         Assert.Empty(Directory.GetFileSystemEntries(other.Root));
     }
