@@ -151,12 +151,12 @@ internal static class CheckpointOptions
     public static readonly Option<string?> Features = Text(
         "--features",
         "net",
-        "classifier (default), trained once on this machine with the dataset; or inception:FILE for InceptionV3"
+        "classifier (default), trained once on this machine with the dataset; or FILE.pt2, an exported network such as InceptionV3"
     );
     public static readonly Option<string?> Perceptual = Text(
         "--perceptual",
         "net",
-        "classifier (default), or lpips:FILE for LPIPS with AlexNet"
+        "classifier (default), or FILE.pt2, an exported network such as LPIPS"
     );
     public static readonly Option<string[]> Metrics = new("--metrics")
     {

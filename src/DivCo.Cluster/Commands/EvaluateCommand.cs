@@ -20,16 +20,14 @@ internal static class EvaluateCommand
         DefaultValueFactory = _ => new EvaluationSettings().Samples,
         Description = "Images to generate",
     };
-    private static readonly Option<string> _features = new("--features")
+    private static readonly Option<string?> _features = new("--features")
     {
-        DefaultValueFactory = _ => Classifier,
-        Description =
-            "classifier (trained here on the data set, once) or inception:FILE (InceptionV3 from a safetensors file)",
+        Description = "classifier (default; trained here on the data set, once) or FILE.pt2, such as InceptionV3",
     };
 
     private static readonly Option<string?> _perceptual = new("--perceptual")
     {
-        Description = "classifier or lpips:FILE (LPIPS with AlexNet from a safetensors file) (default: classifier)",
+        Description = "classifier (default) or FILE.pt2, such as LPIPS",
     };
 
     private static readonly Option<string[]> _metrics = new("--metrics")
@@ -68,10 +66,8 @@ internal static class EvaluateCommand
         {
             Samples = parsed.GetValue(_samples),
             Metrics = parsed.GetValue(_metrics) is { Length: > 0 } some ? some : EvaluationMetrics.All,
-            InceptionWeights = FileOf("--features", parsed.GetValue(_features)!, "inception:"),
-            LpipsWeights = parsed.GetValue(_perceptual) is { } perceptual
-                ? FileOf("--perceptual", perceptual, "lpips:")
-                : null,
+            FeatureNetwork = FileOf(_features, parsed),
+            PerceptualNetwork = FileOf(_perceptual, parsed),
             Seed = parsed.GetValue(_seed),
         };
         ReportProgress("reading the checkpoint and the images of its data set");
@@ -129,18 +125,14 @@ internal static class EvaluateCommand
     /// <summary>Prints progress to standard error, because standard output is only for the results.</summary>
     private static void ReportProgress(string what) => Console.Error.WriteLine(what);
 
-    /// <summary>Returns the path in an option's value, such as lpips:FILE. Null if the value is "classifier", which needs no file.</summary>
-    private static string? FileOf(string option, string value, string prefix)
-    {
-        if (value == Classifier)
+    /// <summary>Returns the path of the network that an option names. Null for the classifier, which needs no file.</summary>
+    private static string? FileOf(Option<string?> option, ParseResult parsed) =>
+        parsed.GetValue(option) switch
         {
-            return null;
-        }
-
-        return value.StartsWith(prefix, StringComparison.Ordinal) && value.Length > prefix.Length
-            ? Path.GetFullPath(value[prefix.Length..])
-            : throw new OfflineUsageException($"{option} {value}: must be {Classifier} or {prefix}FILE");
-    }
+            null or Classifier => null,
+            var file when file.EndsWith(".pt2", StringComparison.Ordinal) => Path.GetFullPath(file),
+            var other => throw new OfflineUsageException($"{option.Name} {other}: must be {Classifier} or FILE.pt2"),
+        };
 
     private static string OneLine(string json) => string.Concat(json.Split('\n').Select(line => line.Trim()));
 

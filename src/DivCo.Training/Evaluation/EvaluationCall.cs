@@ -142,7 +142,7 @@ internal readonly record struct EvaluationShape(
             nets.Features?.Length ?? 0,
             RealStatistics.DimensionsOf(settings, test).Length,
             HasModes: wantsModes && test is Modes,
-            HasDistances: nets.Layers is not null && fitsConditions,
+            HasDistances: nets.Perceptual is not null && fitsConditions,
             HasErrors: test is ImagePairs
                 && fitsConditions
                 && settings.Wants(EvaluationMetrics.TargetError, EvaluationMetrics.NearestError),

@@ -19,9 +19,7 @@ internal sealed class EvaluationNets : IDisposable
     /// <param name="progress">
     /// Reports the progress of the classifier's training, from 0 to 1. Not called if the folder already has the classifier.
     /// </param>
-    /// <exception cref="EvaluationException">
-    /// The file with the weights of InceptionV3 or LPIPS can't be read, or has the weights of another network.
-    /// </exception>
+    /// <exception cref="EvaluationException">An exported network can't be used.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
     public EvaluationNets(
         EvaluationSettings settings,
@@ -35,13 +33,26 @@ internal sealed class EvaluationNets : IDisposable
     {
         Device = device;
         var wantsFeatures = settings.Wants([.. EvaluationMetrics.FeatureMetrics]);
-        var wantsLayers = settings.Wants(EvaluationMetrics.Perceptual);
+        var wantsPerceptual = settings.Wants(EvaluationMetrics.Perceptual);
         try
         {
-            Features =
-                wantsFeatures && settings.InceptionWeights is { } inception ? new InceptionV3(inception, device) : null;
-            Layers = wantsLayers && settings.LpipsWeights is { } lpips ? new LpipsAlexNet(lpips, device) : null;
-            if ((wantsFeatures && Features is null) || (wantsLayers && Layers is null))
+            if (wantsFeatures && settings.FeatureNetwork is { } features)
+            {
+                Features = new ExportedFeatures(
+                    features,
+                    test.Channels,
+                    test.ImageSize,
+                    device,
+                    ExportedFeatures.MostFeatures
+                );
+            }
+
+            if (wantsPerceptual && settings.PerceptualNetwork is { } perceptual)
+            {
+                Perceptual = new ExportedFeatures(perceptual, test.Channels, test.ImageSize, device);
+            }
+
+            if ((wantsFeatures && Features is null) || (wantsPerceptual && Perceptual is null))
             {
                 var data = ClassifierData.Create(training);
                 _classifier = new ClassifierCache(cacheFolder, device, settings.ClassifierSamples).Open(
@@ -61,7 +72,7 @@ internal sealed class EvaluationNets : IDisposable
         }
 
         Features ??= wantsFeatures ? _classifier : null;
-        Layers ??= wantsLayers ? _classifier : null;
+        Perceptual ??= wantsPerceptual ? _classifier : null;
     }
 
     /// <summary>The reason why the metrics can't be trusted. Null if they can.</summary>
@@ -71,7 +82,7 @@ internal sealed class EvaluationNets : IDisposable
 
     public IFeatureNet? Features { get; }
 
-    public IPerceptualNet? Layers { get; }
+    public IPerceptualNet? Perceptual { get; }
 
     /// <summary>Returns a warning if a classifier is hardly better than guessing. Null if it's good enough.</summary>
     internal static string? WarningFor(double accuracy, int classes)
@@ -79,7 +90,7 @@ internal sealed class EvaluationNets : IDisposable
         var chance = 1.0 / classes;
         return accuracy < chance + (MinSkill * (1 - chance))
             ? FormattableString.Invariant(
-                $"the classifier that compares images recognizes only {accuracy:P0} of the test images, and guessing would get {chance:P0}, so its metrics mean little; train on more images, or use InceptionV3 and LPIPS instead"
+                $"the classifier that compares images recognizes only {accuracy:P0} of the test images, and guessing would get {chance:P0}, so its metrics mean little; train on more images, or compare them with exported networks, such as InceptionV3 and LPIPS"
             )
             : null;
     }
@@ -87,7 +98,7 @@ internal sealed class EvaluationNets : IDisposable
     public void Dispose()
     {
         _classifier?.Dispose();
-        (Features as InceptionV3)?.Dispose();
-        (Layers as LpipsAlexNet)?.Dispose();
+        (Features as ExportedFeatures)?.Dispose();
+        (Perceptual as ExportedFeatures)?.Dispose();
     }
 }

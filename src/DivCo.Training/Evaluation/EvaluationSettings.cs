@@ -14,16 +14,11 @@ public sealed record EvaluationSettings
     /// <summary>Names of the metrics to compute, from <see cref="EvaluationMetrics"/>.</summary>
     public IReadOnlyCollection<string> Metrics { get; init; } = EvaluationMetrics.All;
 
-    /// <summary>
-    /// Path of a safetensors file with the weights of InceptionV3, which computes features. Null to use a classifier that is trained on the data set.
-    /// </summary>
-    public string? InceptionWeights { get; init; }
+    /// <summary>File of an exported network that computes features. Null to use a classifier that is trained on the data set.</summary>
+    public string? FeatureNetwork { get; init; }
 
-    /// <summary>
-    /// Path of a safetensors file with the weights of LPIPS and AlexNet, which compute perceptual distances. Null to use a classifier that is trained
-    /// on the data set.
-    /// </summary>
-    public string? LpipsWeights { get; init; }
+    /// <summary>File of an exported network for perceptual distances. Null to use a classifier that is trained on the data set.</summary>
+    public string? PerceptualNetwork { get; init; }
 
     /// <summary>Number of bins for NDB and JSD.</summary>
     public int Bins { get; init; } = 100;

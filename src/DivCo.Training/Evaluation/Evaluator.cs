@@ -26,7 +26,7 @@ public sealed class Evaluator : IDisposable
     /// <param name="progress">
     /// Reports the progress of the classifier's training, from 0 to 1. Not called if the folder already has the classifier.
     /// </param>
-    /// <exception cref="EvaluationException">A setting is out of range, or the file with the weights of InceptionV3 or LPIPS can't be used.</exception>
+    /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
     public Evaluator(
         EvaluationSettings settings,

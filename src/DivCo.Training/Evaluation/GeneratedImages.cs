@@ -64,12 +64,12 @@ internal sealed class GeneratedImages(
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var (images, layers) = task.Device.Evaluate(() =>
+        var (images, vectors) = task.Device.Evaluate(() =>
         {
             var generated = Generate(new SampleChunk(condition, 0, EvaluationPlan.PairImages));
-            return (generated, nets.Layers?.Layers(generated));
+            return (generated, nets.Perceptual?.Embed(generated));
         });
-        double[] distances = layers is null ? [] : Distances(layers, condition);
+        double[] distances = vectors is null ? [] : Distances(vectors, condition);
         if (!Shape.HasErrors && !Shape.HasGreys)
         {
             return new ConditionValues(distances, [], []);
@@ -88,15 +88,11 @@ internal sealed class GeneratedImages(
     }
 
     /// <summary>Returns the perceptual distances between the images of random pairs.</summary>
-    private double[] Distances(IReadOnlyList<Tensor> layers, int condition)
+    private double[] Distances(Tensor vectors, int condition)
     {
         var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, settings.Seed, condition);
         var (one, other) = (Rows(pairs.Select(pair => pair.One)), Rows(pairs.Select(pair => pair.Other)));
-        return PerceptualDistance.Compute(
-            [.. layers.Select(layer => layer.index_select(0, one))],
-            [.. layers.Select(layer => layer.index_select(0, other))],
-            nets.Layers!.Weights
-        );
+        return PerceptualDistance.Compute(vectors.index_select(0, one), vectors.index_select(0, other));
     }
 
     private Tensor Rows(IEnumerable<int> rows) =>

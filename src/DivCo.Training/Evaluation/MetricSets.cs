@@ -59,7 +59,7 @@ internal static class MetricSets
         if (shape.HasDistances)
         {
             Add(
-                nets.Layers!.Name,
+                nets.Perceptual!.Name,
                 $"{ofEach} random pairs of {EvaluationPlan.PairImages} images each",
                 [(EvaluationMetrics.Perceptual, conditions.Average(condition => condition.Distances.Average()))]
             );

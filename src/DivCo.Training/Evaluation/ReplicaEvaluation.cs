@@ -17,7 +17,7 @@ internal sealed class ReplicaEvaluation : IDisposable
     private IReadOnlyList<RealStatistics>? _real;
 
     /// <summary>Opens the networks. This may train the classifier first.</summary>
-    /// <exception cref="EvaluationException">A setting is out of range, or the file with the weights of InceptionV3 or LPIPS can't be used.</exception>
+    /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
     public ReplicaEvaluation(
         TrialEvaluation evaluation,

@@ -227,7 +227,7 @@ public sealed class CheckpointUseTests
         );
         await Refused(
             scenario,
-            "--features vgg: must be classifier or inception:FILE",
+            "--features vgg: must be classifier or FILE.pt2",
             2,
             "evaluate",
             folder,
@@ -243,17 +243,7 @@ public sealed class CheckpointUseTests
             "--metrics",
             "beauty"
         );
-        await Refused(
-            scenario,
-            "nowhere.safetensors",
-            1,
-            "evaluate",
-            folder,
-            "--features",
-            "inception:nowhere.safetensors",
-            "--samples",
-            "100"
-        );
+        await Refused(scenario, "nowhere.pt2", 1, "evaluate", folder, "--features", "nowhere.pt2", "--samples", "100");
         await Refused(scenario, "is not a checkpoint", 1, "export", scenario.Results);
 
         // If trial.json was changed, it no longer matches the weights.

@@ -1,9 +1,11 @@
+using System.Security.Cryptography;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;
@@ -111,6 +113,25 @@ public sealed class EvaluatorTests : IDisposable
     }
 
     [Fact]
+    public void Exported_networks_replace_the_classifier()
+    {
+        var encoder = ExportedNetworks.PathOf("encoder.pt2");
+        using var evaluator = Evaluator(_settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder });
+        using var model = Model(TestTrials.Config());
+        var generated = evaluator.Evaluate(model, TestContext.Current.CancellationToken);
+        var real = evaluator.EvaluateReal(model, TestContext.Current.CancellationToken).Metrics;
+
+        Assert.Empty(Directory.GetFiles(_folder.Path, "*", SearchOption.AllDirectories));
+        Assert.True(real[EvaluationMetrics.Frechet] < generated.Metrics[EvaluationMetrics.Frechet] / 10);
+        Assert.True(real[EvaluationMetrics.Perceptual] > generated.Metrics[EvaluationMetrics.Perceptual] * 10);
+        Assert.Contains(
+            Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(encoder)))[..12],
+            generated.Sets.Single(set => set.Metrics.ContainsKey(EvaluationMetrics.Frechet)).Net,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public void What_cannot_be_evaluated_is_refused_with_the_reason()
     {
         Assert.Contains("samples is 99", Refusal(_settings with { Samples = 99 }), StringComparison.Ordinal);
@@ -118,11 +139,6 @@ public sealed class EvaluatorTests : IDisposable
         Assert.Contains(
             "\"fid\"; allowed: frechet_distance",
             Refusal(_settings with { Metrics = ["fid"] }),
-            StringComparison.Ordinal
-        );
-        Assert.Contains(
-            "weights of InceptionV3 cannot be read",
-            Refusal(_settings with { InceptionWeights = "/nowhere" }),
             StringComparison.Ordinal
         );
 

@@ -1,4 +1,5 @@
 using System.Numerics;
+using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
@@ -23,8 +24,6 @@ internal sealed class Classifier(string name, double accuracy, ClassifierNetwork
 
     public int Length => ClassifierNetwork.Features;
 
-    public IReadOnlyList<Tensor>? Weights => null;
-
     public Tensor Features(Tensor images)
     {
         using var _ = no_grad();
@@ -32,14 +31,11 @@ internal sealed class Classifier(string name, double accuracy, ClassifierNetwork
         return network.Forward(parameters.Constants, images).Features.MoveToOuterDisposeScope();
     }
 
-    public IReadOnlyList<Tensor> Layers(Tensor images)
+    public Tensor Embed(Tensor images)
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        return
-        [
-            .. network.Forward(parameters.Constants, images).Layers.Select(layer => layer.MoveToOuterDisposeScope()),
-        ];
+        return PerceptualDistance.Embed(network.Forward(parameters.Constants, images).Layers).MoveToOuterDisposeScope();
     }
 
     public void Dispose() => parameters.Dispose();

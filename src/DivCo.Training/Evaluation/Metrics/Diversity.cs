@@ -61,8 +61,8 @@ public static class Diversity
 
 /// <summary>
 /// Perceptual distance between two images, as a network sees them (LPIPS; Zhang, Isola, Efros, Shechtman and Wang, CVPR 2018, equation 1).
-/// At each layer and position, the activations of all channels are divided by their L2 norm. The squared differences are weighted by
-/// channel, summed over channels, averaged over positions, and summed over layers.
+/// At each layer and position, the activations of all channels are divided by their L2 norm. The squared differences are summed
+/// over channels, averaged over positions, and summed over layers.
 /// </summary>
 internal static class PerceptualDistance
 {
@@ -71,46 +71,28 @@ internal static class PerceptualDistance
     private static readonly Scalar _epsilon = Epsilon.ToScalar();
     private static readonly Scalar _one = 1.ToScalar();
 
+    /// <summary>Returns a vector for each image, such that the squared distance between two vectors is the perceptual distance.</summary>
+    /// <param name="layers">Activations of the images, [images, C, H, W] for each layer.</param>
+    public static Tensor Embed(IEnumerable<Tensor> layers) =>
+        cat(
+            [
+                .. layers.Select(layer =>
+                {
+                    using var scale = (1 / Math.Sqrt(layer.shape[2] * layer.shape[3])).ToScalar();
+                    return Normalized(layer).mul(scale).flatten(1);
+                }),
+            ],
+            1
+        );
+
     /// <summary>Computes the distance of each pair.</summary>
-    /// <param name="one">Activations of the pairs' first images, [pairs, C, H, W] for each layer.</param>
-    /// <param name="other">Activations of the pairs' second images.</param>
-    /// <param name="weights">Channel weights of each layer, [C]. Null if all are 1.</param>
-    /// <exception cref="ArgumentException">The layers don't match.</exception>
-    public static double[] Compute(
-        IReadOnlyList<Tensor> one,
-        IReadOnlyList<Tensor> other,
-        IReadOnlyList<Tensor>? weights = null
-    )
+    /// <param name="one">Vectors of the pairs' first images, [pairs, length].</param>
+    /// <param name="other">Vectors of the pairs' second images.</param>
+    public static double[] Compute(Tensor one, Tensor other)
     {
-        if (one.Count == 0 || one.Count != other.Count || (weights is not null && weights.Count != one.Count))
-        {
-            throw new ArgumentException(
-                $"{one.Count} and {other.Count} layers with {weights?.Count ?? one.Count} weights cannot be compared",
-                nameof(other)
-            );
-        }
-
-        using var _ = no_grad();
         using var scope = NewDisposeScope();
-        Tensor? sum = null;
-        for (var layer = 0; layer < one.Count; layer++)
-        {
-            if (!one[layer].shape.SequenceEqual(other[layer].shape))
-            {
-                throw new ArgumentException(
-                    $"layer {layer} has sizes {string.Join(", ", one[layer].shape)} and {string.Join(", ", other[layer].shape)}",
-                    nameof(other)
-                );
-            }
-
-            var difference = Normalized(one[layer]) - Normalized(other[layer]);
-            var squares = difference.mul(difference);
-            squares = weights is null ? squares : squares.mul(weights[layer].to(float64).view(1, -1, 1, 1));
-            var distance = squares.sum(dim: 1).mean([1, 2]);
-            sum = sum is null ? distance : sum.add(distance, _one);
-        }
-
-        return ComputeDevice.Read<double>(sum!);
+        var difference = one.to(float64) - other.to(float64);
+        return ComputeDevice.Read<double>(difference.mul(difference).sum(dim: 1));
     }
 
     private static Tensor Normalized(Tensor activations)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using System.Runtime.InteropServices;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
@@ -341,5 +342,12 @@ public sealed class ExportedNetworkException(string message, Exception? inner = 
     {
         var plain = string.Concat(text.Select(letter => char.IsControl(letter) ? ' ' : letter));
         return plain.Length > LongestQuote ? plain[..LongestQuote] + "..." : plain;
+    }
+
+    /// <summary>Returns the line of libtorch's error that gives the reason, without the stack trace of the compiled code.</summary>
+    internal static string Quote(ExternalException error)
+    {
+        var lines = error.Message.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        return Quote(lines.LastOrDefault(line => line.Contains("Error: ", StringComparison.Ordinal)) ?? lines[0]);
     }
 }

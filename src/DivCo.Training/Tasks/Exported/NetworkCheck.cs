@@ -91,12 +91,8 @@ public static class NetworkCheck
             }
             catch (ExternalException e)
             {
-                var lines = e.Message.Split(
-                    '\n',
-                    StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries
-                );
                 throw new ExportedNetworkException(
-                    $"it fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(lines.LastOrDefault(line => line.Contains("Error: ", StringComparison.Ordinal)) ?? lines[0])}",
+                    $"it fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(e)}",
                     e
                 );
             }

@@ -1,87 +1,62 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
+/// <summary>Tests the network from <c>python -m divco.features inception</c>, with random weights.</summary>
+[Trait("speed", "long")]
 public sealed class InceptionV3Tests
 {
     private const int Side = 75; // the smallest image for which every layer has an output
 
-    // The published numbers for the network without its last layer: 21,768,352 weights and biases, and a scale, a mean and a variance for
-    // each of 17,216 channels.
-    [Fact]
-    public void It_has_the_published_number_of_parameters() =>
-        Assert.Equal(21_768_352 + (3 * 17_216), InceptionV3.Layout.Parameters);
-
     [Fact]
     public void Its_features_are_those_of_plain_loops_over_the_published_architecture()
     {
+        Python.Require("torch", "torchvision", "safetensors");
         using var folder = new TemporaryFolder();
-        var tensors = GeneratedWeights.Of(InceptionV3.Layout);
-        tensors.Add(new TensorRecord("fc.bias", [1008], new float[1008]));
-        using var net = new InceptionV3(
-            GeneratedWeights.Write(Path.Combine(folder.Path, "inception.safetensors"), tensors),
-            ComputeDevice.Cpu,
-            Side
+        Python.Run(
+            folder,
+            $"""
+            import sys, torch, torchvision, divco.features
+            assert divco.features.InceptionV3.SIZE == (299, 299)
+            divco.features.InceptionV3.SIZE = ({Side}, {Side})
+
+            torch.manual_seed(1)
+            weights = torchvision.models.inception_v3(num_classes=1008, init_weights=False).state_dict()
+            for name, value in weights.items():
+                if value.dim() == 4:
+                    torch.nn.init.kaiming_uniform_(value)
+                elif name.endswith(("bn.weight", "running_var")):
+                    value.uniform_(0.5, 1.5)
+                elif value.is_floating_point():
+                    value.uniform_(-0.3, 0.3)
+            torch.save(weights, "weights.pth")
+            sys.argv[1:] = ["inception", "weights.pth", "inception.pt2"]
+            divco.features.main()
+            """
         );
+        using var net = new ExportedFeatures(folder.File("inception.pt2"), 3, Side, ComputeDevice.Cpu);
         var image = RandomRows.Of(1, 3 * Side * Side, seed: 3).Values.ToArray();
         using var scope = NewDisposeScope();
         var found = TensorMemory.Floats(net.Features(TensorMemory.Float32(image, 1, 3, Side, Side))).ToArray();
 
-        var expected = Features(
-            tensors.ToDictionary(tensor => tensor.Name),
-            new PlainMaps([.. image.Select(value => (double)value)], 3, Side, Side)
-        );
+        using var file = File.OpenRead(folder.File("inception.pt2"));
+        var weights = ExportedArchive
+            .Read(file)
+            .Tensors.Select(each => new TensorRecord(
+                each.Key["blocks.".Length..],
+                each.Value.Shape,
+                each.Value.ToFloats()
+            ))
+            .ToDictionary(tensor => tensor.Name);
+        var expected = Features(weights, new PlainMaps([.. image.Select(value => (double)value)], 3, Side, Side));
         Assert.Equal(2048, found.Length);
         Assert.True(expected.Max() > 0.01);
         Assert.All(expected.Zip(found), pair => Assert.Equal(pair.First, pair.Second, 2e-4 * expected.Max()));
-    }
-
-    [Fact]
-    public void Grey_images_count_as_colours_that_are_equal_and_the_size_is_scaled()
-    {
-        using var folder = new TemporaryFolder();
-        using var net = new InceptionV3(
-            GeneratedWeights.Write(
-                Path.Combine(folder.Path, "inception.safetensors"),
-                GeneratedWeights.Of(InceptionV3.Layout)
-            ),
-            ComputeDevice.Cpu,
-            Side
-        );
-        using var scope = NewDisposeScope();
-        var grey = TensorMemory.Float32(RandomRows.Of(1, 32 * 32, seed: 3).Values.Span, 1, 1, 32, 32);
-        var features = TensorMemory.Floats(net.Features(grey)).ToArray();
-        Assert.Equal(features, TensorMemory.Floats(net.Features(grey.repeat(1, 3, 1, 1))).ToArray());
-    }
-
-    [Fact]
-    public void A_file_that_does_not_fit_is_refused_with_the_names()
-    {
-        using var folder = new TemporaryFolder();
-        var tensors = GeneratedWeights.Of(InceptionV3.Layout);
-        tensors.RemoveAll(tensor => tensor.Name == "Mixed_5b.branch1x1.bn.bias");
-        tensors.Add(new TensorRecord("Mixed_9z.conv.weight", [1], new float[1]));
-        var wrong = tensors.FindIndex(tensor => tensor.Name == "Conv2d_1a_3x3.conv.weight");
-        tensors[wrong] = tensors[wrong] with { Shape = [32, 1, 3, 9] };
-        var path = GeneratedWeights.Write(Path.Combine(folder.Path, "inception.safetensors"), tensors);
-        var refused = Assert.Throws<EvaluationException>(() => new InceptionV3(path, ComputeDevice.Cpu));
-        Assert.Equal(
-            $"{path} does not hold the weights of InceptionV3. Tensors: 1 missing: Mixed_5b.branch1x1.bn.bias; 1 unexpected: Mixed_9z.conv.weight; "
-                + "1 with a wrong shape: Conv2d_1a_3x3.conv.weight is [32, 1, 3, 9] instead of [32, 3, 3, 3]",
-            refused.Message
-        );
-        Assert.Contains(
-            "nowhere.safetensors",
-            Assert
-                .Throws<EvaluationException>(() => new InceptionV3("/nowhere.safetensors", ComputeDevice.Cpu))
-                .Message,
-            StringComparison.Ordinal
-        );
     }
 
     private static double[] Features(Dictionary<string, TensorRecord> weights, PlainMaps x)

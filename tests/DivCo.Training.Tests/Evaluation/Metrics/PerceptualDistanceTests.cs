@@ -12,18 +12,13 @@ public sealed class PerceptualDistanceTests
         [4, 1, 1],
     ];
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void It_matches_the_formula_in_plain_loops(bool weighted)
+    [Fact]
+    public void It_matches_the_formula_in_plain_loops()
     {
         using var scope = NewDisposeScope();
         const int pairs = 3;
         var one = Layers.Select((layer, i) => Random(pairs, layer, seed: i)).ToArray();
         var other = Layers.Select((layer, i) => Random(pairs, layer, seed: 10 + i)).ToArray();
-        var weights = weighted
-            ? Layers.Select((layer, i) => RandomRows.Of(1, layer[0], seed: 20 + i).Values.ToArray()).ToArray()
-            : null;
 
         double[] expected = new double[pairs];
         for (int layer = 0; layer < Layers.Length; layer++)
@@ -39,37 +34,22 @@ public sealed class PerceptualDistanceTests
                     {
                         int at = (((pair * channels) + channel) * positions) + position;
                         double difference = (one[layer][at] / (norm1 + 1e-10)) - (other[layer][at] / (norm2 + 1e-10));
-                        expected[pair] += (weights?[layer][channel] ?? 1) * difference * difference / positions;
+                        expected[pair] += difference * difference / positions;
                     }
                 }
             }
         }
 
-        var found = PerceptualDistance.Compute(
-            Tensors(one),
-            Tensors(other),
-            weights?.Select(values => TensorMemory.Float32(values, values.Length)).ToArray()
-        );
+        var found = PerceptualDistance.Compute(Vectors(one), Vectors(other));
         Assert.All(expected.Zip(found), pair => Assert.Equal(pair.First, pair.Second, 1e-12));
-        Assert.All(PerceptualDistance.Compute(Tensors(one), Tensors(one)), distance => Assert.Equal(0, distance));
+        Assert.All(PerceptualDistance.Compute(Vectors(one), Vectors(one)), distance => Assert.Equal(0, distance));
 
-        Tensor[] Tensors(float[][] values) =>
-            [
-                .. values.Select(
+        Tensor Vectors(float[][] values) =>
+            PerceptualDistance.Embed(
+                values.Select(
                     (layer, i) => TensorMemory.Float32(layer, pairs, Layers[i][0], Layers[i][1], Layers[i][2])
-                ),
-            ];
-    }
-
-    [Fact]
-    public void Layers_that_do_not_fit_are_refused()
-    {
-        using var scope = NewDisposeScope();
-        var layer = TensorMemory.Float32(new float[12], 1, 3, 2, 2);
-        Assert.Throws<ArgumentException>(() => PerceptualDistance.Compute([layer], []));
-        Assert.Throws<ArgumentException>(() =>
-            PerceptualDistance.Compute([layer], [TensorMemory.Float32(new float[12], 1, 3, 4, 1)])
-        );
+                )
+            );
     }
 
     [Fact]

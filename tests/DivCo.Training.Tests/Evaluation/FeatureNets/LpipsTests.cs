@@ -1,5 +1,4 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Tests.Checkpoints;
@@ -8,28 +7,40 @@ using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
-public sealed class LpipsAlexNetTests
+/// <summary>Tests the network from <c>python -m divco.features lpips</c>, with random weights.</summary>
+[Trait("speed", "long")]
+public sealed class LpipsTests
 {
     private const int Side = 64;
 
     [Fact]
     public void The_distance_of_two_images_is_that_of_plain_loops()
     {
+        Python.Require("torch", "torchvision", "safetensors");
         using var folder = new TemporaryFolder();
-        var tensors = GeneratedWeights.Of(LpipsAlexNet.Layout);
-        using var net = new LpipsAlexNet(
-            GeneratedWeights.Write(Path.Combine(folder.Path, "lpips.safetensors"), tensors),
-            ComputeDevice.Cpu
+        var tensors = RandomWeights().ToList();
+        using (var file = File.Create(folder.File("weights.safetensors")))
+        {
+            Safetensors.Write(file, tensors);
+        }
+
+        Python.Run(
+            folder,
+            """
+            import sys, divco.features
+            sys.argv[1:] = ["lpips", "weights.safetensors", "lpips.pt2"]
+            divco.features.main()
+            """
         );
+        using var net = new ExportedFeatures(folder.File("lpips.pt2"), 3, Side, ComputeDevice.Cpu);
         var images = Enumerable
             .Range(0, 2)
             .Select(seed => RandomRows.Of(1, 3 * Side * Side, seed).Values.ToArray())
             .ToArray();
         using var scope = NewDisposeScope();
         var found = PerceptualDistance.Compute(
-            net.Layers(TensorMemory.Float32(images[0], 1, 3, Side, Side)),
-            net.Layers(TensorMemory.Float32(images[1], 1, 3, Side, Side)),
-            net.Weights
+            net.Embed(TensorMemory.Float32(images[0], 1, 3, Side, Side)),
+            net.Embed(TensorMemory.Float32(images[1], 1, 3, Side, Side))
         );
 
         var weights = tensors.ToDictionary(
@@ -66,35 +77,40 @@ public sealed class LpipsAlexNetTests
         Assert.Equal([64, 192, 384, 256, 256], layers[0].Select(layer => layer.Channels));
         Assert.True(expected > 0.01);
         Assert.Equal(expected, found.Single(), 1e-4 * expected);
+
+        // The same file takes grey images of another size.
+        using var small = new ExportedFeatures(folder.File("lpips.pt2"), 1, 32, ComputeDevice.Cpu);
+        var grey = TensorMemory.Float32(images[0].AsSpan(0, 32 * 32), 1, 1, 32, 32);
+        Assert.Equal(
+            ComputeDevice.Read<float>(net.Embed(grey.repeat(1, 3, 1, 1))),
+            ComputeDevice.Read<float>(small.Embed(grey))
+        );
     }
 
-    [Fact]
-    public void Unused_tensors_of_the_published_package_are_accepted_and_unknown_ones_are_not()
+    /// <summary>Returns weights with the names and shapes of the authors' package.</summary>
+    private static IEnumerable<TensorRecord> RandomWeights()
     {
-        using var folder = new TemporaryFolder();
-        var tensors = GeneratedWeights.Of(LpipsAlexNet.Layout);
-        tensors.Add(new TensorRecord("lins.0.model.1.weight", [1, 64, 1, 1], new float[64]));
-        tensors.Add(new TensorRecord("scaling_layer.shift", [1, 3, 1, 1], new float[3]));
-        using (
-            var net = new LpipsAlexNet(
-                GeneratedWeights.Write(Path.Combine(folder.Path, "lpips.safetensors"), tensors),
-                ComputeDevice.Cpu
-            )
-        )
+        (string Name, long[] Shape)[] convolutions =
+        [
+            ("net.slice1.0", [64, 3, 11, 11]),
+            ("net.slice2.3", [192, 64, 5, 5]),
+            ("net.slice3.6", [384, 192, 3, 3]),
+            ("net.slice4.8", [256, 384, 3, 3]),
+            ("net.slice5.10", [256, 256, 3, 3]),
+        ];
+        foreach (var (layer, (name, shape)) in convolutions.Index())
         {
-            using var scope = NewDisposeScope();
-            var grey = TensorMemory.Float32(RandomRows.Of(2, 32 * 32, seed: 3).Values.Span, 2, 1, 32, 32);
-            Assert.Equal(5, net.Layers(grey).Count);
+            var scale = MathF.Sqrt(6f / (shape[1] * shape[2] * shape[3]));
+            yield return Draw($"{name}.weight", shape, value => scale * value);
+            yield return Draw($"{name}.bias", [shape[0]], value => 0.3f * value);
+            yield return Draw($"lin{layer}.model.1.weight", [1, shape[0], 1, 1], MathF.Abs);
         }
 
-        tensors.Add(new TensorRecord("net.slice9.0.weight", [1], new float[1]));
-        var refused = Assert.Throws<EvaluationException>(() =>
-            new LpipsAlexNet(
-                GeneratedWeights.Write(Path.Combine(folder.Path, "more.safetensors"), tensors),
-                ComputeDevice.Cpu
-            )
-        );
-        Assert.Contains("1 unexpected: net.slice9.0.weight", refused.Message, StringComparison.Ordinal);
+        static TensorRecord Draw(string name, long[] shape, Converter<float, float> spread)
+        {
+            var length = (int)shape.Aggregate((product, size) => product * size);
+            return new(name, shape, Array.ConvertAll(RandomRows.Of(1, length, seed: length).Values.ToArray(), spread));
+        }
     }
 
     private static PlainMaps[] Layers(Dictionary<string, double[]> weights, float[] image)
