@@ -4,6 +4,7 @@ using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Tasks.ClassConditional;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
@@ -32,6 +33,8 @@ internal static class NetworksCommand
     [
         "dataset.name",
         "dataset.path",
+        "evaluation.features",
+        "evaluation.perceptual",
         "model.channels",
         "model.discriminator",
         "model.encoder",
@@ -68,7 +71,11 @@ internal static class NetworksCommand
                         .Where(network => broken.Contains(network.Field) || NetworkFields.IsHash(network.Value))
                         .Select(network => network.Value)
                         .ToHashSet();
-                    found.AddRange(SelectTrials(sweep).SelectMany(trial => Compare(trial, unusable)).Distinct());
+                    found.AddRange(
+                        SelectTrials(sweep)
+                            .SelectMany(trial => Compare(trial, unusable).Concat(CompareEvaluation(trial, unusable)))
+                            .Distinct()
+                    );
                 }
 
                 Console.Out.WriteLine(JsonSerializer.Serialize(found, _json));
@@ -169,6 +176,11 @@ internal static class NetworksCommand
             return [new NetworkFinding("trial.model", $"networks were not compared with the data: {e.Message}", false)];
         }
     }
+
+    private static IEnumerable<NetworkFinding> CompareEvaluation(TrialSpec trial, HashSet<string> unusable) =>
+        TrialEvaluation
+            .CheckNetworks(trial, unusable)
+            .Select(error => new NetworkFinding(error.Field, error.Description, true));
 
     private static string[] Lines(string text) =>
         text.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);

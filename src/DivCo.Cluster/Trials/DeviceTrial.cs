@@ -309,7 +309,8 @@ internal sealed class DeviceTrial(
             _evaluation = TrialEvaluation.Parse(
                 ticket.Trial,
                 () => _data.Open(config, Split.Test),
-                options.FeatureNets
+                options.FeatureNets,
+                options.NetworkFile
             );
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)

@@ -11,14 +11,25 @@ public static class NetworkFields
 {
     private const int HashDigits = 64;
 
-    private static readonly string[] _paths = ["model.generator", "model.discriminator", "model.encoder"];
+    private static readonly string[] _paths =
+    [
+        "model.generator",
+        "model.discriminator",
+        "model.encoder",
+        "evaluation.features",
+        "evaluation.perceptual",
+    ];
 
     /// <summary>Returns every network that a spec names, as a fixed or a searched value, with the path of its field.</summary>
     public static IEnumerable<(string Field, string Value)> ValuesIn(SweepSpec spec)
     {
         foreach (var path in _paths)
         {
-            if (spec.Trial is not null && ParameterPath.Get(spec.Trial, path) is string fixedValue)
+            if (
+                spec.Trial is not null
+                && ParameterPath.Get(spec.Trial, path) is string fixedValue
+                && IsNetwork(path, fixedValue)
+            )
             {
                 yield return ($"trial.{path}", fixedValue);
             }
@@ -28,7 +39,10 @@ public static class NetworkFields
                 for (var i = 0; i < parameter.Values.Count; i++)
                 {
                     // Other rules reject values that aren't texts.
-                    if (parameter.Values[i].KindCase != Value.KindOneofCase.StringValue)
+                    if (
+                        parameter.Values[i].KindCase != Value.KindOneofCase.StringValue
+                        || !IsNetwork(path, parameter.Values[i].StringValue)
+                    )
                     {
                         continue;
                     }
@@ -45,7 +59,11 @@ public static class NetworkFields
         var copy = spec.Clone();
         foreach (var path in _paths)
         {
-            if (copy.Trial is not null && ParameterPath.Get(copy.Trial, path) is string fixedValue)
+            if (
+                copy.Trial is not null
+                && ParameterPath.Get(copy.Trial, path) is string fixedValue
+                && IsNetwork(path, fixedValue)
+            )
             {
                 ParameterPath.Set(copy.Trial, path, other(fixedValue));
             }
@@ -55,7 +73,7 @@ public static class NetworkFields
                 Value[] values =
                 [
                     .. parameter.Values.Select(value =>
-                        value.KindCase == Value.KindOneofCase.StringValue
+                        value.KindCase == Value.KindOneofCase.StringValue && IsNetwork(path, value.StringValue)
                             ? Value.ForString(other(value.StringValue))
                             : value
                     ),
@@ -96,4 +114,18 @@ public static class NetworkFields
 
     /// <summary>Returns true if a value is a file's SHA-256, not its path.</summary>
     public static bool IsHash(string value) => value.Length == HashDigits && value.All(char.IsAsciiHexDigitLower);
+
+    /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and isn't a word such as <c>classifier</c>.</summary>
+    public static bool IsEvaluationNetwork(string value) =>
+        IsHash(value) || value.EndsWith(".pt2", StringComparison.Ordinal);
+
+    /// <summary>Returns the rule of a field of <c>evaluation</c>, which allows a network or one of some words.</summary>
+    internal static FieldRule EvaluationRule(params string[] words) =>
+        new FieldRule.Text(
+            $@"^({string.Join('|', words)}|[0-9a-f]{{{HashDigits}}}|[^\x00-\x1f]{{1,1020}}\.pt2)$",
+            $"{string.Join(", ", words)}, or the path of a .pt2 file"
+        );
+
+    private static bool IsNetwork(string path, string value) =>
+        path.StartsWith("model.", StringComparison.Ordinal) || IsEvaluationNetwork(value);
 }

@@ -469,12 +469,21 @@ public static class TrialFields
         },
         new(
             "evaluation.features",
-            new FieldRule.Names("classifier", "none"),
-            "Features to compare images by: those of a classifier, which is first trained on the data set, or none, for metrics that need only pixels."
+            NetworkFields.EvaluationRule("classifier", "none"),
+            "Features to compare images by: those of a classifier that is first trained on the data set, or of an exported network (relative to the sweep file). With none, only metrics of pixels are computed."
         )
         {
             Default = WhenAbsent("classifier"),
             When = FieldConditions.Evaluation,
+        },
+        new(
+            "evaluation.perceptual",
+            NetworkFields.EvaluationRule("classifier"),
+            "Network for perceptual_diversity: the classifier, or an exported network such as LPIPS (relative to the sweep file)."
+        )
+        {
+            Default = WhenAbsent("classifier"),
+            When = FieldConditions.FeatureEvaluation,
         },
     ];
 

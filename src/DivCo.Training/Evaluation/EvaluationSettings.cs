@@ -1,7 +1,10 @@
 using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -86,7 +89,13 @@ public sealed record TrialEvaluation(
     /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
     /// <param name="test">Opens the test split of the trial's data set.</param>
     /// <param name="cacheFolder">Folder of trained classifiers.</param>
-    public static TrialEvaluation? Parse(TrialSpec trial, Func<Dataset> test, string cacheFolder)
+    /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
+    public static TrialEvaluation? Parse(
+        TrialSpec trial,
+        Func<Dataset> test,
+        string cacheFolder,
+        Func<string, string> networkFile
+    )
     {
         ArgumentNullException.ThrowIfNull(trial);
         ArgumentNullException.ThrowIfNull(test);
@@ -98,11 +107,52 @@ public sealed record TrialEvaluation(
                 {
                     Samples = evaluation.Samples,
                     Metrics = evaluation.Features == "none" ? EvaluationMetrics.PixelMetrics : EvaluationMetrics.All,
+                    FeatureNetwork = FileOf(evaluation.Features),
+                    PerceptualNetwork = FileOf(evaluation.Perceptual),
                 },
                 test(),
                 cacheFolder
             )
             : null;
+
+        string? FileOf(string value) => NetworkFields.IsEvaluationNetwork(value) ? networkFile(value) : null;
+    }
+
+    /// <summary>Tries the exported networks of a trial's evaluation on images of the trial's size, before any training.</summary>
+    /// <param name="trial">A complete trial that names networks by their paths.</param>
+    /// <param name="skipped">Paths to leave out.</param>
+    /// <returns>An error for each network that doesn't fit.</returns>
+    public static IReadOnlyList<Violation> CheckNetworks(TrialSpec trial, IReadOnlySet<string> skipped)
+    {
+        var errors = new List<Violation>();
+        Check("features", trial.Evaluation?.Features, ExportedFeatures.MostFeatures);
+        Check("perceptual", trial.Evaluation?.Perceptual, int.MaxValue);
+        return errors;
+
+        void Check(string field, string? path, int longest)
+        {
+            if (path is null || !NetworkFields.IsEvaluationNetwork(path) || skipped.Contains(path))
+            {
+                return;
+            }
+
+            try
+            {
+                TorchRuntime.Initialise();
+                TorchRuntime.EnterThread();
+                using var _ = new ExportedFeatures(
+                    path,
+                    trial.Model.Channels,
+                    trial.Model.ImageSize,
+                    ComputeDevice.Cpu,
+                    longest
+                );
+            }
+            catch (EvaluationException e)
+            {
+                errors.Add(new Violation($"trial.evaluation.{field}", e.Message));
+            }
+        }
     }
 }
 

@@ -45,6 +45,58 @@ public sealed class OwnNetworksTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
+    public async Task Trials_evaluate_with_them_as_divco_evaluate_does()
+    {
+        await using var scenario = new Scenario();
+        await scenario.Server("north", devices: 2);
+        var encoder = Path.Combine(_networks, "encoder.pt2");
+        var spec = $$"""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: evaluated}
+            spec:
+              resources: {workers: 2}
+              trial:
+                dataset: {name: modes}
+                model: {width: 4, image_size: 32}
+                batch_size: 8
+                shards: {data: 2}
+                steps: 4
+                evaluation: {samples: 200, features: {{encoder}}, perceptual: {{encoder}}}
+            """;
+        var unfit = await scenario.Run(
+            "submit",
+            scenario.Write("unfit.yaml", spec.Replace("image_size: 32", "image_size: 64"))
+        );
+        Assert.Equal(2, unfit.ExitCode);
+        Assert.Contains("trial.evaluation.features", unfit.Errors);
+        Assert.Contains("trial.evaluation.perceptual", unfit.Errors);
+
+        var sweep = await scenario.Submit(spec);
+        var checkpoint = (await sweep.WaitForSuccess()).Status.Trials.Single().Checkpoint;
+        var evaluated = await scenario.Run(
+            "evaluate",
+            checkpoint.Path,
+            "--samples",
+            "200",
+            "--features",
+            encoder,
+            "--perceptual",
+            encoder,
+            "--output",
+            "json"
+        );
+        evaluated.MustSucceed();
+        Assert.All((string[])["frechet_distance", "perceptual_diversity"], metric =>
+            Assert.Equal(
+                evaluated.Json.GetProperty("figures").GetProperty(metric).GetDouble(),
+                checkpoint.Metrics[metric]
+            )
+        );
+    }
+
+    [Fact]
     public async Task A_network_that_cannot_be_trained_is_refused_and_the_server_keeps_running()
     {
         await using var scenario = new Scenario();

@@ -23,6 +23,31 @@ public sealed class NetworkFieldsTests
             NetworkFields.ValuesIn(_spec)
         );
 
+    [Theory]
+    [InlineData("a.pt2", "classifier", "features", "")]
+    [InlineData("classifier", "nets/a b.pt2", "perceptual", "")]
+    [InlineData("clasifier", "classifier", "", "features")]
+    [InlineData("none", "a.pt2", "perceptual", "perceptual")]
+    public void An_evaluation_takes_networks_or_words(string features, string perceptual, string network, string wrong)
+    {
+        var spec = new SweepSpec
+        {
+            Name = "n",
+            Trial = new()
+            {
+                Evaluation = new() { Features = features, Perceptual = perceptual },
+            },
+        };
+        Assert.Equal(network, NameOf(NetworkFields.ValuesIn(spec).Select(value => value.Field)));
+        Assert.Equal(
+            wrong,
+            NameOf(SweepSpecRules.Check(NetworkFields.ReplaceValues(spec, _ => _hash)).Select(error => error.Field))
+        );
+        Assert.Equal(wrong, NameOf(SweepSpecRules.Check(spec).Select(error => error.Field)));
+
+        static string NameOf(IEnumerable<string> fields) => fields.SingleOrDefault("").Split('.')[^1];
+    }
+
     [Fact]
     public void Another_file_is_another_trial()
     {

@@ -13,7 +13,7 @@ public sealed class TrialEvaluationTests
     {
         var trial = Complete(new EvaluationSpec { Samples = 300 });
         var test = Modes.Create(32, 1, Split.Test);
-        var evaluation = TrialEvaluation.Parse(trial, () => test, "/data/feature-nets")!;
+        var evaluation = TrialEvaluation.Parse(trial, () => test, "/data/feature-nets", path => path)!;
         Assert.Equal(
             (200, 100, 300, "/data/feature-nets"),
             (evaluation.Every, evaluation.ImagesPerStep, evaluation.Settings.Samples, evaluation.CacheFolder)
@@ -28,7 +28,9 @@ public sealed class TrialEvaluationTests
         var trial = Complete(new EvaluationSpec { Features = "none" });
         Assert.Equal(
             EvaluationMetrics.PixelMetrics,
-            TrialEvaluation.Parse(trial, () => Modes.Create(32, 1, Split.Test), "/data/feature-nets")!.Settings.Metrics
+            TrialEvaluation
+                .Parse(trial, () => Modes.Create(32, 1, Split.Test), "/data/feature-nets", path => path)!
+                .Settings.Metrics
         );
         Assert.Equal(
             EvaluationMetrics.PixelMetrics.Order(StringComparer.Ordinal),
@@ -42,7 +44,8 @@ public sealed class TrialEvaluationTests
             TrialEvaluation.Parse(
                 Complete(null),
                 () => throw new InvalidOperationException("opened"),
-                "/data/feature-nets"
+                "/data/feature-nets",
+                path => path
             )
         );
 
