@@ -174,9 +174,10 @@ public sealed class CheckpointUseTests
             files[chunk.File] = (chunk, [.. files.GetValueOrDefault(chunk.File).Bytes ?? [], .. chunk.Data.Span]);
         }
 
+        // A checkpoint gets samples.json after its weights, so the download may begin without that file.
         Assert.Equal(
             ["optimizer.safetensors", "trial.json", "weights.safetensors"],
-            files.Keys.Order(StringComparer.Ordinal)
+            files.Keys.Except(["samples.json"]).Order(StringComparer.Ordinal)
         );
         Assert.All(files.Values, file =>
             Assert.Equal(file.Last.Sha256, Convert.ToHexStringLower(SHA256.HashData(file.Bytes.ToArray())))
