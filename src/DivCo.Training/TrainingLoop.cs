@@ -55,6 +55,32 @@ public static class TrainingLoop
         }
     }
 
+    /// <summary>
+    /// Saves the replica's state without any other worker, and without pictures or metrics. If the state is in the middle of a step, finishes this
+    /// step first: one rank computes the same bits as many.
+    /// </summary>
+    /// <param name="run">A run with a single rank. The checkpoint gets the epoch of its quorum.</param>
+    /// <exception cref="DivergedException">A loss is no longer finite, so the state isn't saved.</exception>
+    /// <exception cref="CheckpointException">The checkpoint can't be written. The write isn't retried.</exception>
+    public static WrittenCheckpoint SaveAlone(TrainingRun run)
+    {
+        TorchRuntime.EnterThread();
+        var state = run.Replica.State;
+        if (state.Next != 0)
+        {
+            RunStep(run, CreateRunners(run), CancellationToken.None);
+        }
+
+        DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config.Optimizer);
+        Task<WrittenCheckpoint?> saved;
+        using (var recorder = new CheckpointRecorder(run))
+        {
+            saved = recorder.Save(state.Losses, CancellationToken.None);
+        }
+
+        return saved.GetAwaiter().GetResult()!;
+    }
+
     private static TrainingOutcome Train(
         TrainingRun run,
         CheckpointRecorder? recorder,
@@ -64,15 +90,12 @@ public static class TrainingLoop
     {
         TorchRuntime.EnterThread();
         var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
-        var task = state.Task;
-        var runners = task
-            .Updates.Select(update => new UpdateRunner(task, update, communicator, run.ActivationMemory))
-            .ToArray();
+        var runners = CreateRunners(run);
         var isFirst = communicator.Rank == 0;
         var evaluation = run.Evaluation is { } wanted
             ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, results)
             : null;
-        using var telemetry = new StepTelemetry(run, task, runners, Waited);
+        using var telemetry = new StepTelemetry(run, state.Task, runners, Waited);
         var metrics = new StepMetrics(config.BatchSize, () => state.Losses);
         var (stop, end) = (false, Math.Min(run.EndsAfter ?? config.Steps, config.Steps));
         if (isFirst)
@@ -90,22 +113,8 @@ public static class TrainingLoop
                 run.Output.WaitUntilOpen(abort);
             }
 
-            // Run one step, or the rest of an interrupted one. Each update is computed from the shards of all ranks, and changes the state only in
-            // Commit.
             metrics.BeginStep();
-            task.Begin(state.Step);
-            task.Inputs.CopyToDevice();
-            do
-            {
-                abort.ThrowIfCancellationRequested();
-                using var scope = torch.NewDisposeScope();
-                var update = state.Updates;
-                var sum = runners[state.Next].Run(update, isFirst && run.StopRequested());
-                state.Commit(sum);
-                communicator.Kill?.TriggerAt(communicator.Device, update, KillPhase.AfterCommit);
-                stop |= sum.StopRequested;
-            } while (state.Next != 0);
-            task.Begin(state.Step); // frees the last step's activations before samples and metrics need memory
+            stop = RunStep(run, runners, abort);
 
             var last = stop || state.Step == end;
             var isCheckpoint = last || state.Step % config.CheckpointEvery == 0;
@@ -167,6 +176,38 @@ public static class TrainingLoop
         };
 
         TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
+    }
+
+    private static UpdateRunner[] CreateRunners(TrainingRun run)
+    {
+        var task = run.Replica.State.Task;
+        return
+        [
+            .. task.Updates.Select(update => new UpdateRunner(task, update, run.Communicator, run.ActivationMemory)),
+        ];
+    }
+
+    /// <summary>
+    /// Runs one step, or the rest of an interrupted one. Each update is computed from the shards of all ranks, and changes the state only in Commit.
+    /// </summary>
+    /// <returns>True if rank 0 has asked all ranks to stop after this step.</returns>
+    private static bool RunStep(TrainingRun run, UpdateRunner[] runners, CancellationToken abort)
+    {
+        var (state, communicator, stop) = (run.Replica.State, run.Communicator, false);
+        state.Task.Begin(state.Step);
+        state.Task.Inputs.CopyToDevice();
+        do
+        {
+            abort.ThrowIfCancellationRequested();
+            using var scope = torch.NewDisposeScope();
+            var update = state.Updates;
+            var sum = runners[state.Next].Run(update, communicator.Rank == 0 && run.StopRequested());
+            state.Commit(sum);
+            communicator.Kill?.TriggerAt(communicator.Device, update, KillPhase.AfterCommit);
+            stop |= sum.StopRequested;
+        } while (state.Next != 0);
+        state.Task.Begin(state.Step); // frees the last step's activations before samples and metrics need memory
+        return stop;
     }
 
     /// <summary>

@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.Steps;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
@@ -152,6 +153,41 @@ public sealed class TrainingLoopTests
             steps = step;
             abort.Cancel();
         }
+    }
+
+    [Fact]
+    public void A_rank_that_is_left_in_the_middle_of_a_step_finishes_it_alone_and_saves_the_same_state()
+    {
+        var config = TestTrials.Config(4) with { CheckpointEvery = 100 };
+        using var undisturbed = new TrainingFolder();
+        undisturbed.Run(config with { Steps = 2 }, 1);
+
+        // Rank 0 leaves before the second update of step 2.
+        using var folder = new TrainingFolder();
+        using TrainingReplica first = folder.Replica(config),
+            second = folder.Replica(config);
+        Assert.Throws<OperationCanceledException>(() =>
+            Ranks.Run(2, communicator =>
+                TrainingLoop.Run(
+                    folder.Rank(communicator.Rank == 0 ? first : second, communicator) with
+                    {
+                        StopRequested = () => first.Updates == 3 ? throw new OperationCanceledException() : false,
+                    },
+                    default
+                )
+            )
+        );
+        Assert.Equal(3, second.Updates);
+
+        var saved = Ranks.Run(1, alone =>
+            TrainingLoop.SaveAlone(folder.Rank(second, alone) with { ActivationMemory = ActivationMemory.OneShard })
+        )[0];
+        Assert.Equal(
+            undisturbed.StateHash,
+            folder.Checkpoints.Verify(saved.Name, TrainingFolder.TrialHash).StateSha256
+        );
+        Assert.Equal(undisturbed.Written[0].Metrics["loss_d"], saved.Metrics["loss_d"]);
+        Assert.False(saved.HasSampleMetrics);
     }
 
     [Fact]

@@ -7,8 +7,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than any shutdown. A gateway waits 5 s, a silo takes up to 12 s to hand over its trials, and open streams end within 30 s.
-      terminationGracePeriodSeconds: 60
+      # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
+      terminationGracePeriodSeconds: 340
       securityContext:
         runAsNonRoot: true
         runAsUser: 1654

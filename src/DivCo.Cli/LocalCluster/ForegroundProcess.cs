@@ -1,14 +1,13 @@
 using System.Diagnostics;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
 /// <summary>Runs another program of DivCo in the foreground, so that it reads from and writes to the same terminal.</summary>
 internal static class ForegroundProcess
 {
-    private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
-
-    /// <summary>Runs the program and returns its exit code. When cancelled, sends SIGTERM. If the program is still running 30 s later, kills it.</summary>
+    /// <summary>Runs the program and returns its exit code. When cancelled, sends SIGTERM. Kills the program if it takes longer than a server may.</summary>
     public static async Task<ExitCode> RunAsync(
         string executable,
         IEnumerable<string> arguments,
@@ -23,7 +22,7 @@ internal static class ForegroundProcess
         catch (OperationCanceledException)
         {
             Signals.Terminate(process.Id);
-            using var timeout = new CancellationTokenSource(ShutdownTimeout);
+            using var timeout = new CancellationTokenSource(ServerShutdown.Longest);
             try
             {
                 await process.WaitForExitAsync(timeout.Token);

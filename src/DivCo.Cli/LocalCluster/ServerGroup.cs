@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -12,8 +13,6 @@ internal sealed class ServerGroup : IAsyncDisposable
 
     /// <summary>A command fails if no server has answered for this long.</summary>
     public static readonly TimeSpan OutageTimeout = TimeSpan.FromMinutes(1);
-
-    private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(20);
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationTokenSource _gaveUp = new();
@@ -156,9 +155,15 @@ internal sealed class ServerGroup : IAsyncDisposable
         {
             _addresses.TryRemove(server.Name, out _);
             // The process may still be running, for example if it wasn't ready in time.
-            await process.StopAsync(
-                _stopping.IsCancellationRequested && !MayBeKilled ? ShutdownTimeout : TimeSpan.Zero
+            var stopped = process.StopAsync(
+                _stopping.IsCancellationRequested && !MayBeKilled ? ServerShutdown.Longest : TimeSpan.Zero
             );
+            if (await Task.WhenAny(stopped, Task.Delay(ServerShutdown.Handover + ServerShutdown.Leave)) != stopped)
+            {
+                _log($"waiting for server {server.Name} to save its trials; log: {server.LogFile}");
+            }
+
+            await stopped;
         }
     }
 }

@@ -6,6 +6,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 using Microsoft.AspNetCore.Connections;
 
@@ -207,7 +208,9 @@ internal static class Server
         builder.Logging.ClearProviders().AddServerConsole();
         builder.AddTelemetry(options);
         builder.AddEndpoints(options, certificates);
-        builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(30));
+        builder.Services.Configure<HostOptions>(host =>
+            host.ShutdownTimeout = options.Role == ServerRole.Gateway ? ServerShutdown.Leave : ServerShutdown.Longest
+        );
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(key);
         builder.Services.AddSingleton(TimeProvider.System);

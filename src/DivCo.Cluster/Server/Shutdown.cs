@@ -1,19 +1,23 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>
-/// A service that hands this silo's trials over to other devices before the silo shuts down. This must happen before other services stop: the web
-/// server waits for open streams, which only the trials can end. If no other devices are available, the trials write a checkpoint after the current
-/// step and stop.
+/// A service that hands this silo's trials over to other devices, or saves their states, before the silo shuts down. This must happen before other
+/// services stop: the web server waits for open streams, which only the trials can end. Afterwards nothing can be lost any more, so the process ends
+/// soon, even if Redis or other servers don't answer.
 /// </summary>
 internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutdown> log) : IHostedLifecycleService
 {
-    private static readonly TimeSpan _grace = TimeSpan.FromSeconds(12);
-
-    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        Supervisor.SaveStates = () => Drain(TimeSpan.Zero).GetAwaiter().GetResult();
+        return Task.CompletedTask;
+    }
 
     public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -25,18 +29,30 @@ internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutd
 
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(_grace);
-        var sessions = devices.All.Select(device => devices.GetSession(device.Id));
+        await Drain(ServerShutdown.Handover);
+        _ = ExitAfter(ServerShutdown.Leave);
+    }
+
+    private static async Task ExitAfter(TimeSpan limit)
+    {
+        await Task.Delay(limit);
+        await Console.Error.WriteLineAsync(
+            $"divco-server: couldn't leave the cluster within {limit.TotalSeconds} s; ending anyway, the other servers will notice"
+        );
+        Supervisor.Exit(0);
+    }
+
+    private async Task Drain(TimeSpan handover)
+    {
         try
         {
-            await Task.WhenAll(sessions.Select(session => session.Drain(deadline.Token)));
+            await devices.Drain(handover).WaitAsync(handover + ServerShutdown.Save).ConfigureAwait(false);
         }
-        catch (OperationCanceledException)
+        catch (TimeoutException)
         {
             log.LogWarning(
-                "Some trials are still on this silo after {Grace}; they will continue elsewhere, with the state from their other devices or from their last checkpoint",
-                _grace
+                "Some trials are still on this silo after {Limit}, because a device or the file system doesn't respond; they will continue with the state from their other devices or from their last checkpoint",
+                ServerShutdown.Save
             );
         }
     }

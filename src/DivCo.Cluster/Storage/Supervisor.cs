@@ -6,20 +6,30 @@ namespace DivCo.Cluster.Storage;
 /// <summary>The program that started this server and restarts it: <c>divco serve</c>, <c>divco run</c>, systemd or Kubernetes.</summary>
 internal static partial class Supervisor
 {
+    /// <summary>Saves the training states of this process, and returns when that's done. Null if the process has no devices.</summary>
+    public static Action? SaveStates { get; set; }
+
     /// <summary>
-    /// Ends this process immediately, with an exit code that asks for a restart. Other servers handle this like a crash,
+    /// Ends this process with an exit code that asks for a restart. Other servers handle this like a crash,
     /// so trials lose some time but no results. A normal shutdown isn't possible here: it would wait for calls that hang.
     /// </summary>
-    public static void RequestRestart(string reason)
+    /// <param name="canSave">False if the devices no longer work, so that their training states can't be saved first.</param>
+    public static void RequestRestart(string reason, bool canSave = true)
     {
         Console.Error.WriteLine(
             $"divco-server: {reason.ReplaceLineEndings(" ")}; ending with exit code {ServerExitCode.Restart}, so that the supervisor starts it again"
         );
+        if (canSave)
+        {
+            SaveStates?.Invoke();
+        }
+
         Exit(ServerExitCode.Restart);
     }
 
+    /// <summary>Ends this process immediately, without waiting for any thread.</summary>
     [LibraryImport("libc", EntryPoint = "_exit")]
-    private static partial void Exit(int code);
+    public static partial void Exit(int code);
 }
 
 /// <summary>

@@ -70,7 +70,10 @@ internal static partial class DeviceFailure
 
     /// <summary>Restarts the server, since no call to this GPU can succeed in this process any more.</summary>
     public static void RequestRestart(string device, string message) =>
-        Supervisor.RequestRestart($"the GPU of {device} no longer works in this process ({message.Split('\n')[0]})");
+        Supervisor.RequestRestart(
+            $"the GPU of {device} no longer works in this process ({message.Split('\n')[0]})",
+            canSave: false
+        );
 
     // libtorch 2.10 starts the message with "CUDA out of memory", later versions with "Out of memory".
     [GeneratedRegex(

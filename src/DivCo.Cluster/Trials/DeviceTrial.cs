@@ -4,6 +4,7 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol;
+using DivCo.Protocol.Rules;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
@@ -41,6 +42,7 @@ internal sealed class DeviceTrial(
     private TrialEvaluation? _evaluation;
     private string? _notEvaluated;
     private QuorumCommit? _held;
+    private Prepare? _assignment;
 
     public WorkerTicket Ticket => ticket;
 
@@ -84,6 +86,7 @@ internal sealed class DeviceTrial(
         CancellationToken abort
     )
     {
+        _assignment = assignment;
         try
         {
             return action switch
@@ -139,6 +142,37 @@ internal sealed class DeviceTrial(
         }
     }
 
+    public void Save()
+    {
+        // Without the trial's folder, the sweep was deleted.
+        if (_held is not { Updates: > 0 } held || !Directory.Exists(Path.GetDirectoryName(_checkpoints.Root)))
+        {
+            return;
+        }
+
+        try
+        {
+            var perStep = Tasks.UpdatesPerStep(ticket.Trial);
+            if (IsSavedByOthers((int)((held.Updates + perStep - 1) / perStep), held.Epoch))
+            {
+                return;
+            }
+
+            var self = _assignment!.Member;
+            var quorum = new Quorum(ticket.TrialId, held.Epoch, [self.Id], [self.Exchange]);
+            using var alone = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, CancellationToken.None);
+
+            // The shards of the other workers may not fit into this device's memory at once.
+            var activations = _assignment.Members.Count > 1 ? ActivationMemory.OneShard : _activations;
+            var saved = TrainingLoop.SaveAlone(CreateRun(alone) with { ActivationMemory = activations });
+            log.LogInformation("{Trial}: {Device} saved {Name} before it left", ticket.TrialId, self.Id, saved.Name);
+        }
+        catch (Exception e)
+        {
+            log.LogWarning("{Trial}: cannot save {State}: {Message}", ticket.TrialId, held, e.Message);
+        }
+    }
+
     public void Dispose()
     {
         _replica?.Dispose();
@@ -170,24 +204,11 @@ internal sealed class DeviceTrial(
         }
 
         var outcome = Run(
-            new TrainingRun
+            CreateRun(communicator) with
             {
-                Replica = _replica!,
-                ActivationMemory = _activations,
-                Communicator = communicator,
-                Checkpoints = _checkpoints,
-                SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,
-                TrialHash = ticket.TrialHash,
-                Trial = TrialFile.Write(ticket.Trial),
-                Evaluation = _evaluation,
-                NotEvaluated = _notEvaluated,
                 Report = reports.EnqueueStep,
                 CheckpointWritten = reports.EnqueueCheckpoint,
-                CheckpointUnreadable = e =>
-                    log.LogWarning("{Trial}: a checkpoint gets no metrics: {Message}", ticket.TrialId, e.Message),
-                Output = _output,
                 StopRequested = stopRequested,
-                EndsAfter = options.StopAfterStep,
             },
             reports,
             abort
@@ -204,6 +225,50 @@ internal sealed class DeviceTrial(
                 GetLastCommit(assignment.Epoch),
                 $"finished {CountText.Format(outcome.Step, "step")}"
             );
+    }
+
+    /// <summary>Returns a run that reports nothing and never stops early.</summary>
+    private TrainingRun CreateRun(Communicator communicator) =>
+        new()
+        {
+            Replica = _replica!,
+            ActivationMemory = _activations,
+            Communicator = communicator,
+            Checkpoints = _checkpoints,
+            SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,
+            TrialHash = ticket.TrialHash,
+            Trial = TrialFile.Write(ticket.Trial),
+            Evaluation = _evaluation,
+            NotEvaluated = _notEvaluated,
+            Report = _ => { },
+            CheckpointWritten = _ => { },
+            CheckpointUnreadable = e =>
+                log.LogWarning("{Trial}: a checkpoint gets no metrics: {Message}", ticket.TrialId, e.Message),
+            Output = _output,
+            StopRequested = () => false,
+            EndsAfter = options.StopAfterStep,
+        };
+
+    /// <summary>
+    /// Returns true if the folder has this checkpoint or a newer one. If all workers of a trial shut down at once, one of them should write it, and
+    /// not all of them over the same network. So lower ranks go first, and a worker waits up to ten seconds for another one that has begun.
+    /// </summary>
+    private bool IsSavedByOthers(int step, uint epoch)
+    {
+        var turn = TimeSpan.FromMilliseconds(250) * Math.Clamp(_assignment!.Rank, 0, 8);
+        var start = time.GetTimestamp();
+        while (!_checkpoints.HasReached(step, epoch))
+        {
+            var patience = _checkpoints.HasBegun(step, epoch) ? TimeSpan.FromSeconds(10) : turn;
+            if (time.GetElapsedTime(start) >= patience)
+            {
+                return false;
+            }
+
+            Task.Delay(TimeSpan.FromMilliseconds(50), time).GetAwaiter().GetResult();
+        }
+
+        return true;
     }
 
     /// <summary>

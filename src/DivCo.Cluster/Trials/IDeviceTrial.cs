@@ -32,6 +32,12 @@ internal interface IDeviceTrial : IDisposable
 
     /// <summary>Runs an action and returns how it ended. Errors become part of the result, and are never thrown.</summary>
     DeviceExit Execute(QuorumAction action, Prepare assignment, Func<bool> stopRequested, CancellationToken abort);
+
+    /// <summary>
+    /// Saves the worker's state in a checkpoint, unless the trial's folder has that state or a newer one. Needs no other server: the trial finds the
+    /// checkpoint when it continues. Errors are logged, and never thrown.
+    /// </summary>
+    void Save();
 }
 
 /// <summary>

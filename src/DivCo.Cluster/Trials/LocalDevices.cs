@@ -45,6 +45,9 @@ internal sealed class LocalDevices : IDisposable
                 nameof(deviceId)
             );
 
+    /// <summary>Frees all devices, and waits until their states are handed over or saved: see <see cref="TrainingSession.Drain"/>.</summary>
+    public Task Drain(TimeSpan handover) => Task.WhenAll(_sessions.Values.Select(session => session.Drain(handover)));
+
     public void Dispose()
     {
         foreach (var session in _sessions.Values)

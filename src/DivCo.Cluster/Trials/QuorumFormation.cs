@@ -34,7 +34,8 @@ internal static class QuorumFormation
         var isAwaited = missing.Exists(device =>
             view.FindReport(device) is not { } seen || view.Now - seen.At <= timeouts.Silence
         );
-        if (isAwaited && view.Now - state.Since < timeouts.Halt)
+        var patience = MayHaveOnlyState(state, view, halted) ? timeouts.Sync : timeouts.Halt;
+        if (isAwaited && view.Now - state.Since < patience)
         {
             return new QuorumDecision(
                 state,
@@ -51,14 +52,15 @@ internal static class QuorumFormation
         var source = ChooseSource(trusted, eligible, view.Durable);
 
         // 4. Find out which workers can take part. If all of them are shutting down, they form one last quorum to save their state in a checkpoint.
+        // If they are too few for that, the trial doesn't dismiss them, so they save it by themselves.
         var areAllLeaving = eligible.Count == 0 && missing.Count == 0 && halted.Count > 0;
-        if (areAllLeaving)
+        if (areAllLeaving && source.Member is null)
         {
-            if (source.Member is null || halted.Count < wanted.Min)
-            {
-                return ReleaseAllDevices(state, view, state.Reason);
-            }
+            return ReleaseAllDevices(state, view, state.Reason);
+        }
 
+        if (areAllLeaving && halted.Count >= wanted.Min)
+        {
             eligible = halted.ConvertAll(worker => worker.Device);
         }
 
@@ -159,6 +161,15 @@ internal static class QuorumFormation
     }
 
     public static string ListIds(IEnumerable<Device> devices) => string.Join(", ", devices.Select(device => device.Id));
+
+    /// <summary>
+    /// Returns true if a worker is still finishing an update or a checkpoint, and no halted
+    /// member has a state. A quorum without that worker would go back to the last checkpoint.
+    /// </summary>
+    private static bool MayHaveOnlyState(QuorumState state, QuorumView view, List<HaltedWorker> halted) =>
+        !halted.Exists(worker => worker.Report.Commit is not null && state.Members.Contains(worker.Device))
+        && view.GetPresentDevices()
+            .Exists(device => view.FindReport(device, state.Epoch)?.Phase == QuorumMemberPhase.Halting);
 
     /// <summary>
     /// Returns the training state with the most progress: the state of a worker in <paramref name="trusted"/>,

@@ -52,6 +52,9 @@ internal sealed class SimulatedTrial(
 
     public void Preload() { }
 
+    /// <summary>Does nothing, because simulated steps cost no work.</summary>
+    public void Save() { }
+
     /// <summary>Does nothing, because the other workers can compute the state from the step.</summary>
     public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit) => new MemoryStream();
 

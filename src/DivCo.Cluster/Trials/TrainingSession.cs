@@ -32,13 +32,16 @@ internal sealed class TrainingSession : IDisposable
     /// <summary>The trial that owns the device. Null if the device is free.</summary>
     private IDeviceTrial? _trial;
 
-    /// <summary>Completes when the device is free.</summary>
+    /// <summary>Completes when the device is free, and its last state is saved if that was necessary.</summary>
     private TaskCompletionSource _free = CreateCompletedSource();
 
     /// <summary>
     /// True if the trial has lost the device, but the device's thread is still busy. The device is freed as soon as the thread has stopped.
     /// </summary>
     private bool _isBeingFreed;
+
+    /// <summary>True if the trial loses the device without having dismissed it. The worker may then have the only copy of the newest state.</summary>
+    private bool _mustSave;
 
     /// <summary>True if the silo is shutting down. The device then accepts no new trial.</summary>
     private bool _isDraining;
@@ -65,7 +68,7 @@ internal sealed class TrainingSession : IDisposable
     {
         lock (_gate)
         {
-            if (_isDraining && _trial is null)
+            if (_isDraining && (_trial is null || _isBeingFreed))
             {
                 return Decline(ticket, command);
             }
@@ -109,8 +112,11 @@ internal sealed class TrainingSession : IDisposable
         }
     }
 
-    /// <summary>Asks the trial to continue without this device, because the silo is shutting down. Waits until the device is free.</summary>
-    public async Task Drain(CancellationToken deadline)
+    /// <summary>
+    /// Frees the device, because the silo is shutting down. First asks the trial to continue without it. If the trial hasn't dismissed the device
+    /// after <paramref name="handover"/>, the worker saves its state by itself: the trial's grain and its other workers may be gone.
+    /// </summary>
+    public async Task Drain(TimeSpan handover)
     {
         Task free;
         lock (_gate)
@@ -121,7 +127,16 @@ internal sealed class TrainingSession : IDisposable
             free = _free.Task;
         }
 
-        await free.WaitAsync(deadline);
+        await free.WaitAsync(handover).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (_gate)
+        {
+            if (_trial is not null)
+            {
+                SaveAndFreeDevice();
+            }
+        }
+
+        await free;
     }
 
     public void Dispose()
@@ -168,7 +183,7 @@ internal sealed class TrainingSession : IDisposable
                 return false;
             }
 
-            FreeDevice();
+            SaveAndFreeDevice();
             if (_trial is not null)
             {
                 return false;
@@ -190,14 +205,27 @@ internal sealed class TrainingSession : IDisposable
         };
 
     /// <summary>
-    /// Returns a report for a trial that wants this device while the silo is shutting down. The report tells the trial not to wait for the device.
+    /// Returns a report for a trial that wants this device while the silo is shutting down. The report tells the trial not to wait for the device,
+    /// except while the worker saves its state.
     /// </summary>
     private QuorumReport Decline(WorkerTicket ticket, QuorumCommand? command)
     {
         var declines = CreateParticipant(ticket);
         declines = command is Halt ? declines.Handle(command).State : declines;
         _promises[ticket.TrialId] = declines.Promised;
-        return declines.Report;
+        return _free.Task.IsCompleted
+            ? declines.Report
+            : declines.Report with
+            {
+                Phase = QuorumMemberPhase.Halting,
+                Reason = "saves its state",
+            };
+    }
+
+    private void SaveAndFreeDevice()
+    {
+        _mustSave |= !_isBeingFreed; // a trial that has dismissed the device doesn't need its state
+        FreeDevice();
     }
 
     /// <summary>Frees the device now. If the thread is busy, only cancels its action; the device is freed after the thread has stopped.</summary>
@@ -210,12 +238,20 @@ internal sealed class TrainingSession : IDisposable
             return;
         }
 
-        var trial = _trial!;
-        _trial = null;
+        var (trial, free, mustSave) = (_trial!, _free, _mustSave);
+        (_trial, _mustSave) = (null, false);
         _sharedState?.Dispose();
         _sharedState = null;
-        _actions.Add(trial.Dispose);
-        _free.TrySetResult();
+        _actions.Add(() =>
+        {
+            if (mustSave)
+            {
+                trial.Save();
+            }
+
+            free.SetResult();
+            trial.Dispose();
+        });
     }
 
     private void Execute(QuorumAction action)

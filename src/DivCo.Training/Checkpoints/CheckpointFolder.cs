@@ -36,6 +36,17 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
                 select name,
             ];
 
+    /// <summary>Returns true if the folder has a checkpoint of this step and epoch, or a newer one. Doesn't verify it.</summary>
+    public bool HasReached(int step, uint epoch) =>
+        ListNames()
+            .Any(name =>
+                CheckpointName.TryParse(name, out int itsStep, out uint itsEpoch)
+                && (itsEpoch, itsStep).CompareTo((epoch, step)) >= 0
+            );
+
+    /// <summary>Returns true if a process has begun to write this checkpoint. That process may have been killed since.</summary>
+    public bool HasBegun(int step, uint epoch) => UnfinishedFolder.Exists(Root, CheckpointName.Format(step, epoch));
+
     /// <summary>Writes a checkpoint and flushes it to disk. If the same checkpoint already exists, returns the existing one.</summary>
     /// <exception cref="CheckpointException">
     /// <see cref="CheckpointFault.Conflict"/>: a different or unreadable checkpoint has the same name.

@@ -34,6 +34,10 @@ internal sealed class UnfinishedFolder : IDisposable
         }
     }
 
+    /// <summary>Returns true if <paramref name="root"/> has a folder that was created to become <paramref name="name"/>.</summary>
+    public static bool Exists(string root, string name) =>
+        Directory.Exists(root) && Directory.EnumerateDirectories(root, $"{WritingPrefix}{name}-*").Any();
+
     /// <summary>Renames the folder to its final name. Returns false if that name exists.</summary>
     public bool TryPublish(string final)
     {

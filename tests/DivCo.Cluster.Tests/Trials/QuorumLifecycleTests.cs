@@ -46,6 +46,18 @@ public sealed class QuorumLifecycleTests
     }
 
     [Fact]
+    public void The_only_holder_of_the_state_is_awaited_while_it_finishes_a_long_update()
+    {
+        var (slow, late) = (Says(QuorumMemberPhase.Halting, 5), _now + TimeSpan.FromMinutes(1));
+        var joins = Halting(_a, _b) with { Members = [_a] };
+        Assert.Equal(QuorumPhase.Halting, Next(joins, Sees([_a, _b], late, (_a, slow), (_b, Holds(null)))).State.Phase);
+        Assert.Equal([_b], Next(Halting(_a, _b), Sees([_a, _b], late, (_a, slow), (_b, Holds(_seven)))).State.Members);
+
+        var hung = _now + QuorumTimeouts.Default.Sync;
+        Assert.Equal([_b], Next(joins, Sees([_a, _b], hung, (_a, slow), (_b, Holds(null)))).State.Members);
+    }
+
+    [Fact]
     public void A_worker_that_was_silent_before_is_not_awaited()
     {
         var view = Sees([_a, _b], reports: [(_a, Holds(_seven)), (_b, Says(QuorumMemberPhase.Running, 4))]);
@@ -193,10 +205,8 @@ public sealed class QuorumLifecycleTests
         Assert.Equal((QuorumPhase.Syncing, false), (forms.State.Phase, forms.IsVacated));
         Assert.Equal([_a, _b], forms.State.Members);
 
-        Assert.True(
-            Next(Halting(_a), Sees([_a], reports: [(_a, held)]), new QuorumSize(2, 3)).IsVacated,
-            "too few to go on"
-        );
+        var tooFew = Next(Halting(_a), Sees([_a], reports: [(_a, held)]), new QuorumSize(2, 3));
+        Assert.Equal((false, 0), (tooFew.IsVacated, tooFew.Release.Count)); // a dismissed worker wouldn't save its state
         Assert.True(
             Next(Halting(_a), Sees([_a], reports: [(_a, Holds(null) with { Leaving = true })])).IsVacated,
             "nothing to keep"

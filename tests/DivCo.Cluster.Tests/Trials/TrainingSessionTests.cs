@@ -8,21 +8,69 @@ namespace DivCo.Cluster.Tests.Trials;
 
 public sealed class TrainingSessionTests
 {
+    private static readonly Device _device = new("a/cpu0", "a", "avx2", new Uri("http://127.0.0.1:1"), "1");
+    private static readonly WorkerTicket _ticket = new("t/0", "hash", new TrialSpec(), new Resources(), LeaseToken: 1);
+
     /// <summary>The trial's grain uses the number of updates and the obstacle in a report to notice that the training has stalled.</summary>
     [Fact]
     public void A_report_has_the_updates_and_the_obstacle_of_this_moment()
     {
-        var device = new Device("a/cpu0", "a", "avx2", new Uri("http://127.0.0.1:1"), "1");
-        var ticket = new WorkerTicket("t/0", "hash", new TrialSpec(), new Resources(), LeaseToken: 1);
-        var trial = new IdleTrial(ticket);
-        using var session = new TrainingSession(device, _ => trial, NullLogger<TrainingSession>.Instance);
-        Assert.Equal(0, session.Report(ticket, null)!.Updates);
+        var trial = new IdleTrial(_ticket);
+        using var session = new TrainingSession(_device, _ => trial, NullLogger<TrainingSession>.Instance);
+        Assert.Equal(0, session.Report(_ticket, null)!.Updates);
         (trial.Updates, trial.Obstacle) = (7, new Obstacle("cannot write"));
-        var report = session.Report(ticket, null)!;
+        var report = session.Report(_ticket, null)!;
         Assert.Equal((7L, new Obstacle("cannot write")), (report.Updates, report.Obstacle));
         Assert.False(report.IsNews(report with { Updates = 5 }));
         Assert.True(report.IsNews(report with { Obstacle = null }));
         Assert.True(report.IsNews(null));
+    }
+
+    [Fact]
+    public async Task A_worker_that_shuts_down_without_an_answer_saves_and_its_trial_can_wait_for_that()
+    {
+        using var written = new ManualResetEventSlim();
+        var trial = new IdleTrial(_ticket) { Write = written.Wait };
+        using var session = new TrainingSession(_device, _ => trial, NullLogger<TrainingSession>.Instance);
+        session.Report(_ticket, null);
+        var drained = session.Drain(TimeSpan.Zero);
+        await trial.Saving.Task.WaitAsync(TestContext.Current.CancellationToken);
+        var report = session.Report(_ticket, new Halt(_device, 2))!;
+        Assert.Equal((QuorumMemberPhase.Halting, true, false), (report.Phase, report.Leaving, drained.IsCompleted));
+        written.Set();
+        await drained;
+        Assert.Equal(QuorumMemberPhase.Halted, session.Report(_ticket, new Halt(_device, 3))!.Phase);
+    }
+
+    [Fact]
+    public async Task A_worker_that_has_handed_over_its_state_saves_nothing()
+    {
+        var trial = new IdleTrial(_ticket);
+        using var session = new TrainingSession(_device, _ => trial, NullLogger<TrainingSession>.Instance);
+        session.Report(_ticket, null);
+        var drained = session.Drain(Timeout.InfiniteTimeSpan);
+        session.Dismiss(_ticket.TrialId);
+        await drained;
+        Assert.False(trial.Saving.Task.IsCompleted);
+    }
+
+    [Fact]
+    public void A_worker_saves_before_another_trial_takes_its_device()
+    {
+        var trial = new IdleTrial(_ticket);
+        using (
+            var session = new TrainingSession(
+                _device,
+                ticket => ticket == _ticket ? trial : new IdleTrial(ticket),
+                NullLogger<TrainingSession>.Instance
+            )
+        )
+        {
+            session.Report(_ticket, null);
+            session.Report(_ticket with { TrialId = "t/1", LeaseToken = 2 }, null);
+        }
+
+        Assert.True(trial.Saving.Task.IsCompleted);
     }
 
     private sealed class IdleTrial(WorkerTicket ticket) : IDeviceTrial
@@ -32,6 +80,16 @@ public sealed class TrainingSessionTests
         public Obstacle? Obstacle { get; set; }
 
         public long Updates { get; set; }
+
+        public TaskCompletionSource Saving { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public Action Write { get; init; } = () => { };
+
+        public void Save()
+        {
+            Saving.SetResult();
+            Write();
+        }
 
         public void Notify() { }
 

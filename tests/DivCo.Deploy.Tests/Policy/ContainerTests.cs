@@ -91,7 +91,7 @@ public sealed class ContainerTests
         Assert.True(gateway.Container.VolumeMounts.Single(mount => mount.Name == "results").ReadOnlyProperty);
     }
 
-    /// <summary>A silo needs 12 s to drain, and up to 30 s to close its connections.</summary>
+    /// <summary>A silo may need 5 s to hand over its trials, 300 s to save them, and 15 s to leave the cluster.</summary>
     [Theory]
     [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
     public async Task The_grace_period_is_longer_than_a_shutdown_takes(string name)
@@ -100,7 +100,7 @@ public sealed class ContainerTests
         Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
             Assert.True(
                 workload.Pod.TerminationGracePeriodSeconds
-                    >= 12 + 30 + (workload.Container.Lifecycle?.PreStop?.Sleep.Seconds ?? 0) + 10
+                    >= 5 + 300 + 15 + (workload.Container.Lifecycle?.PreStop?.Sleep.Seconds ?? 0) + 10
             )
         );
     }
