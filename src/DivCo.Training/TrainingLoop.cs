@@ -263,9 +263,8 @@ public static class TrainingLoop
         {
             try
             {
-                // Epoch 0 marks the copy of another trial's checkpoint, from which this trial started.
                 var checkpoint = run.Checkpoints.Find(name, run.TrialHash);
-                if (checkpoint.Manifest.Epoch > 0 && checkpoint.Manifest.Step <= run.Replica.Step)
+                if (checkpoint.Manifest.StateSha256 != run.Origin && checkpoint.Manifest.Step <= run.Replica.Step)
                 {
                     found.Add(checkpoint);
                 }

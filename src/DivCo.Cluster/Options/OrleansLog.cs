@@ -16,7 +16,9 @@ internal sealed class OrleansLog(TimeProvider time)
 
     private readonly ConcurrentDictionary<(string Category, int Event), Repeats> _written = [];
 
-    public static bool Is(string category) => category.StartsWith("Orleans.", StringComparison.Ordinal);
+    /// <summary>Returns true for Orleans' entries. Orleans logs a failed write under the name of our storage class.</summary>
+    public static bool Is(string category) =>
+        category.StartsWith("Orleans.", StringComparison.Ordinal) || category == typeof(CheckedGrainStorage).FullName;
 
     /// <summary>Returns the entry to write. Null if the entry only repeats an earlier one.</summary>
     /// <param name="text">The formatted message, without the exception.</param>

@@ -238,6 +238,7 @@ internal sealed class DeviceTrial(
             SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,
             TrialHash = ticket.TrialHash,
             Trial = TrialFile.Write(ticket.Trial),
+            Origin = ticket.Trial.Origin,
             Evaluation = _evaluation,
             NotEvaluated = _notEvaluated,
             Report = _ => { },

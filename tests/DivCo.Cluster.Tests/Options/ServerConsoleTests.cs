@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Storage;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -57,6 +58,17 @@ public sealed class ServerConsoleTests
             "warn: Orleans.Runtime.GrainDirectory.ClientDirectory[7] Cannot publish No connection is available",
             Write(new ServerConsole.OneLine(TimeProvider.System), absent)
         );
+    }
+
+    [Fact]
+    public void Failed_writes_to_the_records_are_limited_like_other_entries_of_Orleans()
+    {
+        var (console, category) = (
+            new ServerConsole.OneLine(new FakeTimeProvider()),
+            typeof(CheckedGrainStorage).FullName!
+        );
+        Assert.NotEqual("", Write(console, LogLevel.Error, category, "Error from storage provider"));
+        Assert.Equal("", Write(console, LogLevel.Error, category, "Error from storage provider"));
     }
 
     [Fact]
