@@ -84,6 +84,7 @@ internal static class CommandTree
             {
                 Arguments.SweepOrTrial,
                 Arguments.Inexact,
+                Arguments.StartOver,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
             new Command("delete", "Delete a sweep that has ended, with all its results. Asks for confirmation.")
             {

@@ -73,7 +73,7 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "resume again"], _cluster.Calls.Take(2));
-        Assert.Contains("again was stopped; continuing from its last checkpoints", call.Out);
+        Assert.Contains("again was stopped; resuming it", call.Out);
     }
 
     [Fact]
@@ -109,7 +109,7 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "watch after 0", "resume again", "watch after 0"], _cluster.Calls);
-        Assert.Contains("again was stopped; continuing from its last checkpoints", call.Out);
+        Assert.Contains("again was stopped; resuming it", call.Out);
     }
 
     [Fact]

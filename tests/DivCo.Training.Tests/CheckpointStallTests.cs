@@ -106,7 +106,10 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         Assert.Equal(expected.Select(Describe), folder.Written.Select(Describe));
         Assert.Equal(
             expected.Select(Describe),
-            folder.Checkpoints.FindIntact(TrainingFolder.TrialHash).Select(Describe)
+            folder
+                .Checkpoints.ListNames()
+                .Select(name => folder.Checkpoints.FindIntact(name, TrainingFolder.TrialHash))
+                .Select(Describe)
         );
         Assert.Equal(pictures, Pictures());
 

@@ -91,7 +91,10 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
                     )
                 )
         );
-        var saved = folder.Checkpoints.FindIntact(TrainingFolder.TrialHash);
+        var saved = folder
+            .Checkpoints.ListNames()
+            .Select(name => folder.Checkpoints.FindIntact(name, TrainingFolder.TrialHash))
+            .ToList();
         Assert.Equal([2, 4], saved.Select(checkpoint => checkpoint.Manifest.Step));
         Assert.Empty(Figures(saved[1]));
 

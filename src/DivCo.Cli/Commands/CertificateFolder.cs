@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.Commands;
 
@@ -64,7 +65,7 @@ internal sealed class CertificateFolder(string path)
     private static void WriteNew(string file, string text, UnixFileMode mode)
     {
         var next = file + ".next";
-        File.Delete(next);
+        Deletion.Delete(new WorkingFile(next));
         using (
             var stream = new FileStream(
                 next,

@@ -102,7 +102,7 @@ internal static class CheckpointUse
         {
             if (Directory.Exists(temporary))
             {
-                Directory.Delete(temporary, recursive: true);
+                Deletion.Delete(new WorkingFolder(temporary));
             }
         }
     }

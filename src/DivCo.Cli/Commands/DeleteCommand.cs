@@ -4,6 +4,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 
@@ -26,16 +27,13 @@ internal static class DeleteCommand
             return ExitCode.Ok;
         }
 
-        if (connection.IsFolder)
+        var kept = connection.IsFolder
+            ? await DeleteFolderAsync(sweep, arguments, terminal, cancel)
+            : await DeleteAsync(connection, id, cancel);
+        if (kept.Count > 0)
         {
-            await DeleteFolderAsync(sweep, arguments, terminal, cancel);
-        }
-        else
-        {
-            await connection.Sweeps.DeleteAsync(
-                new DeleteSweepRequest { Id = id },
-                ClusterConnection.WithDeadline(cancel)
-            );
+            var named = string.Join(", ", kept.Take(5).Select(Display.FormatPath));
+            terminal.WriteInfo($"kept, because divco didn't write them: {named}{(kept.Count > 5 ? ", ..." : "")}");
         }
 
         if (terminal.Json)
@@ -49,6 +47,19 @@ internal static class DeleteCommand
 
         return ExitCode.Ok;
     }
+
+    /// <returns>The files that stay in the sweep's folder.</returns>
+    private static async Task<IReadOnlyList<string>> DeleteAsync(
+        ClusterConnection connection,
+        string id,
+        CancellationToken cancel
+    ) =>
+        (
+            await connection.Sweeps.DeleteAsync(
+                new DeleteSweepRequest { Id = id },
+                ClusterConnection.WithDeadline(cancel)
+            )
+        ).KeptFiles;
 
     private static bool IsConfirmed(Sweep sweep, Terminal terminal)
     {
@@ -70,7 +81,7 @@ internal static class DeleteCommand
     /// Deletes a sweep from a results folder that no server uses. To do this, starts a server without devices, because only a server can remove a
     /// sweep from the folder's records.
     /// </summary>
-    private static async Task DeleteFolderAsync(
+    private static async Task<IReadOnlyList<string>> DeleteFolderAsync(
         Sweep sweep,
         ParseResult arguments,
         Terminal terminal,
@@ -110,15 +121,14 @@ internal static class DeleteCommand
             )
                 .FollowAsync(cancel)
                 .LastAsync(cancel);
-            await connection.Sweeps.DeleteAsync(
-                new DeleteSweepRequest { Id = sweep.Id },
-                ClusterConnection.WithDeadline(cancel)
-            );
+            return await DeleteAsync(connection, sweep.Id, cancel);
         }
         catch (RpcException unknown) when (unknown.StatusCode == StatusCode.NotFound)
         {
             // The server doesn't know the sweep, because its results were copied from another machine. Then there are no records to remove.
-            Directory.Delete(sweep.Status.Results, recursive: true);
+            var results = new SweepFolder(sweep.Status.Results);
+            results.BeginDeletion();
+            return results.EndDeletion();
         }
     }
 }

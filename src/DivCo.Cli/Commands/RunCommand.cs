@@ -97,16 +97,26 @@ internal static class RunCommand
         });
         try
         {
-            var sweep = await terminal.ShowAsync(
-                new SweepFollower(
-                    id,
-                    () => servers.Addresses,
-                    Credentials.None,
-                    ServerGroup.OutageTimeout,
-                    TimeProvider.System
-                ).FollowAsync(giveUp.Token)
-            );
+            var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
+            var revisions = new SweepFollower(
+                id,
+                () => servers.Addresses,
+                Credentials.None,
+                ServerGroup.OutageTimeout,
+                TimeProvider.System
+            ).FollowAsync(giveUp.Token);
+            var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
+            if (decisions.Unanswered is { } trial && !cancel.IsCancellationRequested)
+            {
+                terminal.WriteSweep(sweep!);
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{trial.Id} can't continue, and nothing was deleted: {trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal)}\n"
+                        + $"add the option to this command: {BuildContinueCommand(arguments, id)}"
+                );
+            }
+
             var code = Finish(sweep!, terminal, folder, cancel.IsCancellationRequested);
             if (sweep!.Status.State != State.Succeeded)
             {

@@ -206,7 +206,12 @@ internal static class SweepCommands
             "nothing to resume",
             (sweeps, id) =>
                 sweeps.ResumeAsync(
-                    new ResumeRequest { Id = id, Inexact = arguments.GetValue(Arguments.Inexact) },
+                    new ResumeRequest
+                    {
+                        Id = id,
+                        Inexact = arguments.GetValue(Arguments.Inexact),
+                        Fresh = arguments.GetValue(Arguments.StartOver),
+                    },
                     ClusterConnection.WithDeadline(cancel)
                 ),
             cancel

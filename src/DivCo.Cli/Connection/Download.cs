@@ -181,7 +181,7 @@ internal static class Download
     {
         if (Directory.Exists(partial))
         {
-            Directory.Delete(partial, recursive: true);
+            Deletion.Delete(new WorkingFolder(partial));
         }
     }
 }

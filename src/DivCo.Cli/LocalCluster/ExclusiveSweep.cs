@@ -83,7 +83,7 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
         if (ended || (inexact && !sweep.HasEnded()))
         {
             terminal.WriteInfo(
-                $"{id} {(ended ? $"was {Display.Format(sweep.Status.State)}" : "had not ended")}; continuing from its last checkpoints"
+                $"{id} {(ended ? $"was {Display.Format(sweep.Status.State)}" : "had not ended")}; resuming it"
             );
             await connection.Sweeps.ResumeAsync(
                 new ResumeRequest { Id = id, Inexact = inexact },

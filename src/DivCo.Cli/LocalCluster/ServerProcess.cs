@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -57,7 +58,7 @@ internal sealed class ServerProcess : IDisposable
 
     public static ServerProcess Start(LocalServerOptions options)
     {
-        File.Delete(options.ReadyFile);
+        Deletion.Delete(new WorkingFile(options.ReadyFile));
         var logStart = File.Exists(options.LogFile) ? new FileInfo(options.LogFile).Length : 0;
         string[] arguments =
         [

@@ -78,12 +78,17 @@ internal static class Arguments
     };
     public static readonly Option<bool> Fresh = new("--fresh")
     {
-        Description = "Train every trial, even if the results folder already has its results",
+        Description =
+            "Train every trial, even if an earlier one has its results; a trial that can't continue from its checkpoints here starts over, and sets them aside",
+    };
+    public static readonly Option<bool> StartOver = new("--fresh")
+    {
+        Description = "If a trial can't continue from its checkpoints here, set them aside and train it from step 0",
     };
     public static readonly Option<bool> Inexact = new("--inexact")
     {
         Description =
-            "Also continue from checkpoints of an earlier release, whose arithmetic gives slightly different results; later checkpoints are marked",
+            "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic; the weights then can't be reproduced bit for bit, and later checkpoints say so",
     };
 
     public static readonly Argument<string?> CheckpointName = Optional(

@@ -191,7 +191,7 @@ internal sealed class VerificationFolder : IDisposable
     {
         if (_temporary)
         {
-            Directory.Delete(Path, recursive: true);
+            Deletion.Delete(new WorkingFolder(Path));
         }
     }
 }

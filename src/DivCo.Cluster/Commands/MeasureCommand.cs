@@ -69,7 +69,7 @@ internal static class MeasureCommand
         }
         finally
         {
-            Directory.Delete(folder, recursive: true);
+            Deletion.Delete(new WorkingFolder(folder));
         }
     }
 

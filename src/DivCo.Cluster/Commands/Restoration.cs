@@ -79,7 +79,12 @@ internal static class Restoration
                     // First add the sweep to the catalog, the list of all sweeps. If the process crashes before it writes the record, the
                     // catalog skips that sweep. In the other order, a crash could leave a record that the catalog doesn't list.
                     await RestoredSweeps.Add(journal!, id);
-                    await SweepRecord.TryRestore(journal!, id, rebuilt, results.GetDecisionBytes());
+                    await SweepRecord.TryRestore(
+                        journal!,
+                        id,
+                        rebuilt,
+                        new DecisionFile(options.GetSweepFolder(id)).ReadEnd().Length
+                    );
                 }
 
                 sweeps.Add(RestoredSweep.Create(id, rebuilt, results.Unusable));

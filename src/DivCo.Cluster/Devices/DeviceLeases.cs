@@ -12,7 +12,7 @@ internal static class DeviceLeases
     /// <param name="waiting">Waiting trials in the order in which they are served. The requesting trial is one of them.</param>
     /// <remarks>
     /// The trials get devices in the order of the list, even if a later trial needs fewer devices. Otherwise, large trials might never start. A trial
-    /// is skipped only if it needs more devices than the whole cluster has. A trial gets more than <paramref name="min"/> only if no other trial
+    /// is skipped only for hardware classes that it can't use. A trial gets more than <paramref name="min"/> only if no other trial
     /// waits.
     /// </remarks>
     public static LeaseDecision Decide(
@@ -29,46 +29,42 @@ internal static class DeviceLeases
             return new LeaseDecision(held, "already leased");
         }
 
-        var classes = announced
-            .GroupBy(device => device.HardwareClass)
-            .OrderBy(group => group.Key, StringComparer.Ordinal)
-            .ToList();
-        var widest = classes.Count == 0 ? 0 : classes.Max(group => group.Count());
-        if (widest < min)
+        var requester = waiting.FirstOrDefault(waiter => waiter.TrialId == trialId) ?? new WaitingTrial(trialId, min);
+        var sizes = CountByClass(announced);
+        var classes = requester.FindClasses(sizes);
+        if (classes.Count == 0)
         {
-            return new LeaseDecision(
-                null,
-                $"waiting for {Count(min, "")} of the same hardware class; the cluster has {widest}"
-            )
-            {
-                HasProblem = true,
-            };
+            return ExplainShortage(requester, sizes);
         }
 
-        var ahead = waiting
-            .TakeWhile(waiter => waiter.TrialId != trialId)
-            .FirstOrDefault(waiter => waiter.Min <= widest);
-        if (ahead is not null)
+        // A trial further ahead claims every class that it can use.
+        foreach (var ahead in waiting.TakeWhile(waiter => waiter.TrialId != trialId))
         {
-            var requester = waiting.First(waiter => waiter.TrialId == trialId);
-            return new LeaseDecision(
-                null,
-                $"waiting for {Count(min, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(requester)}"
-            );
+            classes.RemoveAll(ahead.FindClasses(sizes).Contains);
+            if (classes.Count == 0)
+            {
+                return new LeaseDecision(
+                    null,
+                    $"waiting for {Count(min, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(requester)}"
+                );
+            }
         }
 
         // Choose the hardware class that can provide the most devices, up to the wanted number. If several classes can provide the same number,
         // choose the class with the fewest free devices.
-        var wanted = waiting.Any(waiter => waiter.TrialId != trialId && waiter.Min <= widest) ? min : max;
-        var exclusive = waiting.Any(waiter => waiter.IsExclusive && waiter.TrialId == trialId);
+        var isContested = waiting.Any(waiter =>
+            waiter.TrialId != trialId && waiter.FindClasses(sizes).Any(classes.Contains)
+        );
+        var wanted = isContested ? min : max;
         var free = classes
-            .Where(group => LeaseGrowth.FindShortLease(state, announced, group.Key) is null)
-            .Select(group => FindFree(state, ExclusiveLeases.FindAllowed(state, group, trialId, exclusive)))
+            .Where(name => LeaseGrowth.FindShortLease(state, announced, name) is null)
+            .Select(name => announced.Where(device => device.HardwareClass == name))
+            .Select(all => FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, requester.IsExclusive)))
             .Where(devices => devices.Count >= min)
             .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
         if (free is null)
         {
-            if (exclusive)
+            if (requester.IsExclusive)
             {
                 return new LeaseDecision(null, ExclusiveLeases.Waiting);
             }
@@ -78,14 +74,15 @@ internal static class DeviceLeases
                 lease.TrialId + (lease.IsExclusive ? " (must run alone)" : "")
             );
             var holders = string.Join(", ", names.Order(StringComparer.Ordinal));
+            var ofClass = requester.HardwareClass is not null && sizes.Count > 1 ? " of its hardware class" : "";
             return new LeaseDecision(
                 null,
-                $"waiting for {Count(min, "free ")}; {leased} of {announced.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
+                $"waiting for {Count(min, "free ")}{ofClass}; {leased} of {announced.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
             );
         }
 
         var chosen = Choose(free, wanted);
-        var lease = new Lease(trialId, state.LastToken + 1, chosen) { Min = min, IsExclusive = exclusive };
+        var lease = new Lease(trialId, state.LastToken + 1, chosen) { Min = min, IsExclusive = requester.IsExclusive };
         return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
     }
 
@@ -143,6 +140,25 @@ internal static class DeviceLeases
 
         var decision = Decide(state, usable, eligible, waiter.TrialId, waiter.Min, waiter.Max);
         return decision.Lease is null ? decision : new LeaseDecision(null, "getting its devices");
+    }
+
+    public static Dictionary<string, int> CountByClass(IEnumerable<Device> devices) =>
+        devices.CountBy(device => device.HardwareClass).ToDictionary();
+
+    /// <summary>Explains the wait of a trial for which the whole cluster has too few devices.</summary>
+    private static LeaseDecision ExplainShortage(WaitingTrial waiter, Dictionary<string, int> sizes)
+    {
+        var (which, count) = waiter.HardwareClass is { } own
+            ? ("its", sizes.GetValueOrDefault(own))
+            : ("the same", sizes.Values.DefaultIfEmpty().Max());
+        return new LeaseDecision(
+            null,
+            $"waiting for {Count(waiter.Min, "")} of {which} hardware class; the cluster has {count}"
+        )
+        {
+            HasProblem = true,
+            OtherClass = (waiter with { HardwareClass = null }).FindClasses(sizes).FirstOrDefault(),
+        };
     }
 
     /// <summary>Returns words such as "a free device" or "3 free devices".</summary>
@@ -250,22 +266,60 @@ internal static class DeviceLeases
     }
 }
 
+/// <summary>A trial's request for devices.</summary>
 /// <param name="Priority">Trials with a higher priority are served first.</param>
-internal sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
+[GenerateSerializer, Immutable]
+public sealed record WaitingTrial(
+    [property: Id(0)] string TrialId,
+    [property: Id(1)] int Min,
+    [property: Id(2)] int Priority = 0
+)
 {
     /// <summary>The largest number of devices that the trial can use.</summary>
+    [Id(3)]
     public int Max { get; init; } = Min;
 
     /// <summary>Maximum number of trials of the same sweep that may have devices at the same time.</summary>
+    [Id(4)]
     public int MaxConcurrent { get; init; } = int.MaxValue;
 
     /// <summary>True if the trial lost its devices during training, for example because their server crashed.</summary>
+    [Id(5)]
     public bool WasInterrupted { get; init; }
 
     /// <summary>True if the trial needs servers that no other trial uses.</summary>
+    [Id(9)]
     public bool IsExclusive { get; init; }
 
+    /// <summary>Hardware class on which the trial has trained so far. Null if it hasn't begun.</summary>
+    [Id(6)]
+    public string? HardwareClass { get; init; }
+
+    /// <summary>True if a user has allowed another class, in case the cluster has too few devices of the trial's own.</summary>
+    [Id(7)]
+    public bool AcceptsOtherClass { get; init; }
+
+    [Id(8)]
     public string Sweep { get; } = SweepOf(TrialId);
+
+    /// <summary>Returns the hardware classes on which the trial may train, in ordinal order.</summary>
+    /// <param name="sizes">Number of the cluster's devices, by hardware class.</param>
+    public List<string> FindClasses(IReadOnlyDictionary<string, int> sizes)
+    {
+        if (HardwareClass is { } own && sizes.GetValueOrDefault(own) >= Min)
+        {
+            return [own];
+        }
+
+        return HardwareClass is null || AcceptsOtherClass
+            ? [.. sizes.Keys.Where(name => sizes[name] >= Min).Order(StringComparer.Ordinal)]
+            : [];
+    }
+
+    /// <summary>Returns true if a lease that the trial got for an earlier request also serves this one.</summary>
+    public bool IsServedBy(Lease lease) =>
+        lease.Min == Min
+        && (HardwareClass is null || AcceptsOtherClass || lease.Devices[0].HardwareClass == HardwareClass);
 
     public static string SweepOf(string trialId) => trialId[..Math.Max(0, trialId.LastIndexOf('/'))];
 

@@ -62,35 +62,21 @@ internal sealed class DevicePoolGrain(
         }
     }
 
-    public Task<LeaseDecision> Acquire(
-        string trialId,
-        int min,
-        int max,
-        int priority,
-        int atOnce,
-        bool wasInterrupted,
-        bool exclusive
-    )
+    public Task<LeaseDecision> Acquire(WaitingTrial waiter)
     {
+        var trialId = waiter.TrialId;
         if (FindLease(trialId) is { } held)
         {
-            if (held.Min == min)
+            if (waiter.IsServedBy(held))
             {
                 _liveness.Renew(trialId);
                 return Task.FromResult(new LeaseDecision(held, "leased"));
             }
 
-            // The sweep was extended with another number of workers after the lease began.
+            // After the lease began, the sweep was extended with another number of workers, or the trial found a checkpoint of another class.
             _returned.Add(trialId);
         }
 
-        var waiter = new WaitingTrial(trialId, min, priority)
-        {
-            Max = max,
-            MaxConcurrent = atOnce,
-            WasInterrupted = wasInterrupted,
-            IsExclusive = exclusive,
-        };
         _liveness.Enqueue(waiter);
         _timer!.Change(TimeSpan.Zero, _period);
         return Task.FromResult(

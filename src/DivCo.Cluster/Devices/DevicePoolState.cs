@@ -63,6 +63,10 @@ public sealed record LeaseDecision([property: Id(0)] Lease? Lease, [property: Id
     /// <summary>True if a problem prevents the lease, such as a full disk. False if the trial only has to wait for its turn.</summary>
     [Id(350)]
     public bool HasProblem { get; init; }
+
+    /// <summary>A hardware class with enough devices, if the cluster has too few of the trial's own class. Otherwise null.</summary>
+    [Id(2)]
+    public string? OtherClass { get; init; }
 }
 
 /// <summary>The pool's answer to a trial that renews its lease.</summary>

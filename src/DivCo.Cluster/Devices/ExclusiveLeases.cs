@@ -50,14 +50,12 @@ internal static class ExclusiveLeases
         Lease lease
     )
     {
+        var sizes = DeviceLeases.CountByClass(announced);
         var candidates =
             from waiter in waiting
             where waiter.IsExclusive && !lease.IsExclusive
-            from devices in announced
-                .GroupBy(device => device.HardwareClass)
-                .OrderBy(g => g.Key, StringComparer.Ordinal)
-            where devices.Count() >= waiter.Min
-            select (waiter, devices);
+            from name in waiter.FindClasses(sizes)
+            select (waiter, announced.Where(device => device.HardwareClass == name));
         if (candidates.FirstOrDefault() is not ({ } first, { } suitable))
         {
             return null;

@@ -14,22 +14,10 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     Task Withdraw(string silo);
 
     /// <summary>
-    /// Requests at least <paramref name="min"/> devices. About once a second, the pool leases devices and notifies the trials that got devices. A
+    /// Requests devices. About once a second, the pool leases devices and notifies the trials that got devices. A
     /// notified trial calls this method again. A waiting trial repeats the call from time to time, to keep its place in the queue.
     /// </summary>
-    /// <param name="priority">Trials with a higher priority are served first.</param>
-    /// <param name="atOnce">Maximum number of trials of the same sweep that may have devices at the same time.</param>
-    /// <param name="wasInterrupted">True if the trial has lost its devices. Such a trial comes before new trials of the same priority.</param>
-    /// <param name="exclusive">True if the trial needs servers that no other trial uses.</param>
-    Task<LeaseDecision> Acquire(
-        string trialId,
-        int min,
-        int max,
-        int priority,
-        int atOnce,
-        bool wasInterrupted,
-        bool exclusive
-    );
+    Task<LeaseDecision> Acquire(WaitingTrial waiter);
 
     /// <summary>Renews a lease and replaces its lost devices. Can also add devices, up to <paramref name="max"/> in total.</summary>
     Task<LeaseExtension> Extend(string trialId, long token, int max, bool exclusive);

@@ -27,7 +27,10 @@ internal static class LeaseGrowth
         }
 
         // A restarted silo announces its devices with the same ids but a new incarnation. Replace the old devices in the lease with the new ones.
-        var present = announced.ToDictionary(device => device.Id);
+        // A device that comes back with another hardware class counts as lost.
+        var hardware = held.Devices[0].HardwareClass;
+        var all = announced.Where(device => device.HardwareClass == hardware).ToList();
+        var present = all.ToDictionary(device => device.Id);
         List<string> lost =
         [
             .. held.Devices.Where(device => !present.ContainsKey(device.Id)).Select(device => device.Id),
@@ -44,10 +47,11 @@ internal static class LeaseGrowth
             return new LeaseExtension(lease, lost, false, "keeps its devices") { MakeRoomFor = suspect };
         }
 
-        var hardware = devices[0].HardwareClass;
-        var all = announced.Where(device => device.HardwareClass == hardware).ToList();
         var free = DeviceLeases.FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, exclusive));
-        var waiter = waiting.FirstOrDefault(other => other.TrialId != trialId && other.Min <= all.Count);
+        var sizes = DeviceLeases.CountByClass(announced);
+        var waiter = waiting.FirstOrDefault(other =>
+            other.TrialId != trialId && other.FindClasses(sizes).Contains(hardware)
+        );
         var older = FindShortLease(state, announced, hardware) is { } first && first.TrialId != trialId ? first : null;
 
         if (lease.IsShort)
@@ -61,6 +65,17 @@ internal static class LeaseGrowth
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
             var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
+            if (all.Count < lease.Min && sizes.Values.Any(size => size >= lease.Min))
+            {
+                // Back in the queue, the trial can take the other class, or ask its user.
+                return new LeaseExtension(
+                    lease,
+                    lost,
+                    true,
+                    "gives up its devices, because too few of their hardware class are left"
+                );
+            }
+
             return older is not null || cannotReachMin
                 ? new LeaseExtension(
                     lease,

@@ -137,4 +137,10 @@ internal readonly record struct TrialFolders(string Root)
     public string Logs => Path.Combine(Root, "logs");
 
     public string Metrics => Path.Combine(Root, "metrics.jsonl");
+
+    /// <summary>Returns the place for the results of a training that a user has replaced with --fresh.</summary>
+    /// <param name="firstEpoch">First quorum epoch of the new training.</param>
+    public TrialFolders GetReplaced(uint firstEpoch) => new(Path.Combine(Root, NameReplaced(firstEpoch)));
+
+    public static string NameReplaced(uint firstEpoch) => $"replaced-e{firstEpoch}";
 }

@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Cluster.Options;
 
 /// <summary>Functions that check the folders named in the settings, and create missing ones.</summary>
@@ -32,7 +34,7 @@ internal static class WritableFolder
             _ = isPrivate ? Directory.CreateDirectory(full, Owner) : Directory.CreateDirectory(full);
             var probe = Path.Combine(full, $".writable-{Environment.ProcessId}");
             File.WriteAllText(probe, "");
-            File.Delete(probe);
+            Deletion.Delete(new WorkingFile(probe));
         });
 
     private static string Try(ServerConfiguration configuration, string name, string path, Action<string> use)

@@ -92,16 +92,6 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     /// <summary>Waits until the latest background write has finished.</summary>
     public Task Flush() => _writing;
 
-    /// <summary>Deletes the sweep's results folder after the current write has finished.</summary>
-    public async Task Delete()
-    {
-        await _writing;
-        if (Directory.Exists(folder))
-        {
-            await Task.Run(() => Directory.Delete(folder, recursive: true));
-        }
-    }
-
     private async Task Write(Sweep sweep, bool hasEnded)
     {
         var start = time.GetTimestamp();

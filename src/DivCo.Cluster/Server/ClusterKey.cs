@@ -38,7 +38,7 @@ internal sealed class ClusterKey(string token)
             }
             catch (IOException) when (File.Exists(path))
             {
-                File.Delete(temporary);
+                Deletion.Delete(new WorkingFile(temporary));
             }
         }
 

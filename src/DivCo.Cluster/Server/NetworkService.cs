@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
+using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using Grpc.Core;
@@ -64,7 +65,7 @@ internal sealed class NetworkService(ServerOptions options) : Protocol.V1.Networ
         {
             if (File.Exists(partial))
             {
-                File.Delete(partial);
+                Deletion.Delete(new WorkingFile(partial));
             }
         }
     }

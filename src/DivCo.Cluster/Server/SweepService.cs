@@ -39,13 +39,11 @@ internal sealed class SweepService(
                 : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        if (!await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team))
+        if (
+            await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team) is
+            { } reason
+        )
         {
-            var file = Path.Combine(options.GetSweepFolder(id), SpecFile.Name);
-            var isDeleted = await GetCoordinator(id).Get(withTrials: false) is null && !File.Exists(file);
-            var reason = isDeleted
-                ? $"sweep {id} was deleted, and its name can't be used again"
-                : $"sweep {id} exists with another spec ({file})";
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, $"{reason}; choose another --id"));
         }
 
@@ -144,14 +142,20 @@ internal sealed class SweepService(
         Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial));
 
     public override Task<Sweep> Resume(ResumeRequest request, ServerCallContext context) =>
-        Change(request.Id, context, (coordinator, trial) => coordinator.Resume(trial, Traces.Current, request.Inexact));
+        Change(request.Id, context, (coordinator, trial) =>
+            coordinator.Resume(trial, Traces.Current, request.Inexact, request.Fresh)
+        );
 
     public override async Task<DeleteSweepResponse> Delete(DeleteSweepRequest request, ServerCallContext context)
     {
-        await Change(request.Id, context, (coordinator, trial) =>
-            trial is null ? coordinator.Delete() : throw ApiErrors.NotFound($"sweep {request.Id}")
-        );
-        return new DeleteSweepResponse();
+        var response = new DeleteSweepResponse();
+        await Change(RequireValidId(request.Id), context, async (coordinator, _) =>
+        {
+            var change = await coordinator.Delete();
+            response.KeptFiles.AddRange(change.KeptFiles.Take(100));
+            return change;
+        });
+        return response;
     }
 
     public override async Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)

@@ -42,7 +42,11 @@ internal static class Clustering
             reminders.RefreshReminderListPeriod = TimeSpan.FromSeconds(30);
         });
         // Idle trials and sweeps are removed from memory but stay in the store. Grains that must stay in memory are marked [KeepAlive].
-        silo.Configure<GrainCollectionOptions>(collection => collection.CollectionAge = TimeSpan.FromMinutes(10));
+        silo.Configure<GrainCollectionOptions>(collection =>
+        {
+            collection.CollectionAge = TimeSpan.FromMinutes(10);
+            collection.ActivationTimeout = TimeSpan.FromMinutes(30); // a sweep with an old record first reads its results folder
+        });
         ControlPlacement.AddTo(silo, options.HasDevices);
         silo.AddActivityPropagation();
         silo.Services.AddLogging(QuietOrleans);

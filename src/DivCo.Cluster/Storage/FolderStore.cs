@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using DivCo.Protocol;
 
 namespace DivCo.Cluster.Storage;
 
@@ -110,7 +111,7 @@ internal sealed class FolderStore
         }
         finally
         {
-            File.Delete(temporary);
+            Deletion.Delete(new WorkingFile(temporary));
         }
 
         if (!keepsOld)
@@ -147,12 +148,12 @@ internal sealed class FolderStore
                 var file in Directory.EnumerateFiles(folder, "*" + TemporarySuffix).Where(file => BaseOf(file) < newest)
             )
             {
-                File.Delete(file);
+                Deletion.Delete(new WorkingFile(file));
             }
 
             foreach (var version in Versions(folder).Where(version => version <= newest - versions).Order())
             {
-                File.Delete(VersionPath(folder, version));
+                Deletion.Delete(new WorkingFile(VersionPath(folder, version)));
             }
         }
         catch (Exception kept) when (kept is IOException or UnauthorizedAccessException)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using DivCo.Protocol;
 using Microsoft.Extensions.Options;
 
 namespace DivCo.Cluster.Storage;
@@ -89,7 +90,7 @@ internal sealed class MemberLocks(IOptions<FolderOptions> options, TimeProvider 
     /// <summary>Deletes the lock file that a killed silo left behind.</summary>
     public void Delete(string name, SiloAddress silo)
     {
-        File.Delete(PathOf(name, silo));
+        Deletion.Delete(new WorkingFile(PathOf(name, silo)));
         _missing.TryRemove(PathOf(name, silo), out _);
     }
 

@@ -110,7 +110,7 @@ internal static class RecordsFolder
             }
             finally
             {
-                Directory.Delete(trial, recursive: true);
+                Deletion.Delete(new WorkingFolder(trial));
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -5,60 +5,117 @@ using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>
-/// Cleanup of one sweep's checkpoint folders. Deletes the checkpoints that the sweep no longer keeps, and finds leftover folders that the sweep's
-/// stored state doesn't list.
-/// </summary>
+/// <summary>Cleanup of one sweep's checkpoint folders. Finds checkpoints that the sweep doesn't list, and deletes those that it has dropped.</summary>
 internal sealed class CheckpointCleanup(string sweep, ServerOptions options, TimeProvider time, ILogger log)
 {
-    /// <summary>
-    /// Lists the checkpoint folders of trials that just ended. The sweep's stored state might not list all these folders, because a worker can crash
-    /// after writing a checkpoint and before reporting it.
-    /// </summary>
-    public IEnumerable<DroppedCheckpoint> FindLeftovers(IReadOnlyDictionary<int, TrialReport> reports) =>
-        from entry in reports
-        where entry.Value.Phase.HasEnded()
-        from name in Folder(entry.Key).ListNames()
-        select new DroppedCheckpoint(entry.Key, name);
+    /// <summary>Time that the sweep waits for a deletion. Verifying a large checkpoint takes longer, and continues in the background.</summary>
+    private static readonly TimeSpan _wait = TimeSpan.FromMilliseconds(500);
+
+    private Task<List<DroppedCheckpoint>>? _deletion;
+
+    /// <summary>Returns the facts from which <see cref="Deletion"/> decides about a dropped checkpoint.</summary>
+    /// <param name="later">The trial's newest kept checkpoint, if it's intact on disk. Otherwise null.</param>
+    public static OldCheckpoint CreateRequest(
+        CoordinatorState state,
+        int trial,
+        CheckpointEntry dropped,
+        CheckpointEntry? later
+    ) =>
+        new(
+            dropped.Path,
+            dropped.ToTrainedState(),
+            later?.ToTrainedState(),
+            IsKept: state.Trials[trial].Checkpoints.Any(kept => kept.Name == dropped.Name)
+                || state.IsOrigin(new DroppedCheckpoint(trial, dropped.Name))
+        );
 
     /// <summary>
-    /// Deletes the checkpoints that the sweep has marked for deletion. If a folder can't be deleted, it stays marked, and
-    /// the next call tries again. Never deletes checkpoints that were already on disk when the trial's record was created.
+    /// Finds the intact checkpoints of a trial that the sweep doesn't list. A worker can crash between
+    /// writing a checkpoint and reporting it, and the sweep's record can be older than the folder.
+    /// </summary>
+    public Task<List<CheckpointEntry>> FindUnlisted(CoordinatorState state, int trial) =>
+        Task.Run(() =>
+            GetFolder(trial)
+                .ListNames()
+                .Except(state.Trials[trial].Checkpoints.Select(entry => entry.Name))
+                .Where(name => !state.Doomed.Contains(new DroppedCheckpoint(trial, name)))
+                .Select(name => Read(state, trial, name, verifies: true))
+                .OfType<CheckpointEntry>()
+                .ToList()
+        );
+
+    /// <summary>
+    /// Deletes the dropped checkpoints that <see cref="Deletion"/> allows, and leaves the others on disk. Returns the state without
+    /// both. If the file system reports an error, or another trial will start from a checkpoint, a later call tries again.
     /// </summary>
     public async Task<CoordinatorState> Delete(CoordinatorState state)
     {
-        var deleted =
-            state.Doomed.Count == 0
-                ? []
-                : await Task.Run(() =>
-                    state
-                        .Doomed.Where(dropped =>
-                            !state.IsOrigin(dropped) && Delete(dropped, state.Trials[dropped.Trial].FirstEpoch)
-                        )
-                        .ToList()
-                );
-        return deleted.Count == 0 ? state : state with { Doomed = [.. state.Doomed.Except(deleted)] };
+        if (_deletion is null && state.Doomed.All(state.IsOrigin))
+        {
+            return state;
+        }
+
+        var deletion = _deletion ??= Task.Run(() => DeleteAll(state));
+        await Task.WhenAny(deletion, Task.Delay(_wait, time));
+        if (!deletion.IsCompleted)
+        {
+            return state;
+        }
+
+        _deletion = null;
+        return state with { Doomed = [.. state.Doomed.Except(await deletion)] };
     }
 
-    private bool Delete(DroppedCheckpoint dropped, uint firstEpoch)
+    private List<DroppedCheckpoint> DeleteAll(CoordinatorState state)
     {
-        if (!CheckpointName.TryParse(dropped.Name, out _, out var epoch) || epoch < firstEpoch)
+        List<DroppedCheckpoint> done = [];
+        foreach (var ofTrial in state.Doomed.Where(one => !state.IsOrigin(one)).GroupBy(one => one.Trial))
         {
-            return true;
+            var newest = state.Trials[ofTrial.Key].Checkpoints.LastOrDefault();
+            var later = newest is null ? null : Read(state, ofTrial.Key, newest.Name, verifies: true);
+            done.AddRange(ofTrial.Where(dropped => TryDelete(state, dropped, later)));
         }
 
+        return done;
+    }
+
+    /// <returns>False if the file system reported an error.</returns>
+    private bool TryDelete(CoordinatorState state, DroppedCheckpoint dropped, CheckpointEntry? later)
+    {
         try
         {
-            Folder(dropped.Trial).Delete(dropped.Name);
+            if (
+                Read(state, dropped.Trial, dropped.Name, verifies: false) is { } entry
+                && Deletion.Delete(CreateRequest(state, dropped.Trial, entry, later)) is { IsAllowed: false } refusal
+            )
+            {
+                log.LogInformation("{Path} stays, because {Reason}", entry.Path, refusal.Reason);
+            }
+
             return true;
         }
-        catch (CheckpointException e)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            log.LogWarning("{Message}", e.Message);
+            log.LogWarning("{Sweep}: can't delete {Checkpoint}: {Message}", sweep, dropped.Name, e.Message);
             return false;
         }
     }
 
-    private CheckpointFolder Folder(int trial) =>
+    /// <param name="verifies">True to verify every byte, false to read only the manifest.</param>
+    /// <returns>Null if the checkpoint is gone, damaged or of another trial.</returns>
+    private CheckpointEntry? Read(CoordinatorState state, int trial, string name, bool verifies)
+    {
+        var (folder, hash) = (GetFolder(trial), TrialHash.Of(SweepPlan.Resolve(state.Spec!, state.Trials[trial])));
+        try
+        {
+            return CheckpointEntry.From(verifies ? folder.FindIntact(name, hash) : folder.Find(name, hash));
+        }
+        catch (CheckpointException)
+        {
+            return null;
+        }
+    }
+
+    private CheckpointFolder GetFolder(int trial) =>
         new(options.GetTrialFolders(new TrialId(sweep, trial)).Checkpoints, time);
 }

@@ -9,53 +9,38 @@ namespace DivCo.Cluster.Sweeps;
 /// </summary>
 internal static class CheckpointLedger
 {
-    /// <summary>Adds a trial's new checkpoints to its ledger. Drops the checkpoints that neither keep_last nor keep_best retains.</summary>
+    /// <summary>Adds a trial's new checkpoints to its ledger. Drops those that neither keep_last nor keep_best retains, once they have their metrics.</summary>
     /// <param name="ledger">The checkpoints that are kept so far, oldest first.</param>
     /// <returns>The new ledger and the dropped checkpoints. Save the new ledger before you delete the dropped checkpoints.</returns>
-    /// <remarks>
-    /// A trial may have to resume from an earlier step, because its later checkpoints are damaged or the workers that wrote them were lost. Each new
-    /// checkpoint then replaces the old checkpoints of the same step and of all later steps.
-    /// </remarks>
     public static (IReadOnlyList<CheckpointEntry> Ledger, IReadOnlyList<CheckpointEntry> Dropped) Update(
         IReadOnlyList<CheckpointEntry> ledger,
         IReadOnlyList<CheckpointEntry> proposals,
         SweepSpec spec,
-        CheckpointSpec policy
+        TrialSpec trial
     )
     {
-        var (taken, refused) = (ledger.ToList(), new List<CheckpointEntry>());
+        var all = ledger.ToDictionary(entry => entry.Name);
         foreach (var proposal in proposals.Where(proposal => !proposal.HasOnlyMetrics))
         {
-            if (taken.FindIndex(known => known.Name == proposal.Name) is >= 0 and var same)
+            if (!all.TryGetValue(proposal.Name, out var known) || proposal.Completes(known))
             {
-                if (proposal.Completes(taken[same]))
-                {
-                    taken[same] = proposal;
-                }
-
-                continue;
+                all[proposal.Name] = proposal;
             }
-
-            if (proposal.IsStale(taken))
-            {
-                refused.Add(proposal);
-                continue;
-            }
-
-            refused.AddRange(taken.Where(known => known.Step >= proposal.Step));
-            taken.RemoveAll(known => known.Step >= proposal.Step);
-            taken.Add(proposal);
         }
 
-        var last = taken.TakeLast(policy.KeepLast);
+        var taken = CheckpointEntry.ToHistory(all.Values);
+        var last = taken.TakeLast(trial.Checkpoint.KeepLast);
         var best = taken
-            .Where(entry => GetMetricValue(entry, spec) is not null)
+            .Where(entry => entry.HasMetrics && GetMetricValue(entry, spec) is not null)
             .OrderByDescending(entry => Rank(GetMetricValue(entry, spec)!.Value, spec))
-            .Take(policy.KeepBest);
-        var kept = last.Concat(best).Select(entry => entry.Name).ToHashSet();
+            .Take(trial.Checkpoint.KeepBest);
+        var kept = last.Concat(best)
+            .Concat(taken.Where(entry => entry.AwaitsMetrics(trial)))
+            .Select(entry => entry.Name)
+            .ToHashSet();
         return (
             [.. taken.Where(entry => kept.Contains(entry.Name))],
-            [.. refused, .. taken.Where(entry => !kept.Contains(entry.Name))]
+            [.. all.Values.Where(entry => !kept.Contains(entry.Name))]
         );
     }
 

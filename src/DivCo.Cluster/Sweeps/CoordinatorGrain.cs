@@ -1,6 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
@@ -30,6 +31,14 @@ internal sealed class CoordinatorGrain(
     private SweepTimer _timer = null!;
     private bool _isBlocked;
 
+    /// <summary>True if the record was old. It may be from a time when the sweep had ended, and needed no reminder.</summary>
+    private bool _lacksReminder;
+
+    /// <summary>The settings of trials that have checkpoints, although the record lacked them. Null until the folder was read.</summary>
+    private Dictionary<int, TrialSpec>? _onDisk;
+
+    private SweepFolder Folder => new(options.GetSweepFolder(Id));
+
     private CoordinatorState State => _record.State;
 
     private string Id => this.GetPrimaryKeyString();
@@ -42,7 +51,12 @@ internal sealed class CoordinatorGrain(
         _removal = new CheckpointCleanup(Id, options, time, log);
         _files = new SweepFiles(Id, options.GetSweepFolder(Id), MlflowClient.FromEnvironment(), time, log);
         _timer = new SweepTimer(this, Advance);
-        await _record.Open();
+        await _record.Open(CatchUp);
+        if (Folder.IsBeingDeleted)
+        {
+            await Obstacle.TryWrite(DeleteResults, log);
+        }
+
         log.LogInformation("{Sweep} is coordinated by this silo", Id);
         _meter.Record(before: null, State);
         if (!State.IsAtRest())
@@ -60,23 +74,42 @@ internal sealed class CoordinatorGrain(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
 
-    public async Task<bool> Submit(SweepSpec spec, string? trace, string? submitter, bool fresh, string? team)
+    public async Task<string?> Submit(SweepSpec spec, string? trace, string? submitter, bool fresh, string? team)
     {
-        if (State.Spec is not null || State.IsDeleted || !SpecFile.IsFreeFor(options.GetSweepFolder(Id), spec))
+        if (State.Spec is not null)
         {
-            return State.Spec?.Equals(spec) ?? false;
+            return State.Spec.Equals(spec) ? null : $"sweep {Id} exists with another spec ({Folder.SpecPath})";
+        }
+
+        if (
+            (
+                State.IsDeleted ? $"sweep {Id} was deleted, and its name can't be used again" : Folder.FindRefusal(spec)
+            ) is
+            { } refusal
+        )
+        {
+            return refusal;
         }
 
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        await Start(
-            SweepPlan.Create(spec, time.GetUtcNow(), trace) with
-            {
-                SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
-                Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
-                Fresh = fresh,
-            }
-        );
-        return true;
+        try
+        {
+            await _record.CatchUp(CatchUp);
+            await Start(
+                SweepPlan.Submit(State, spec, time.GetUtcNow(), trace) with
+                {
+                    SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
+                    Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
+                    Fresh = fresh,
+                }
+            );
+            return null;
+        }
+        catch
+        {
+            DeactivateOnIdle(); // forget what was read from the folder, so that the next attempt saves it
+            throw;
+        }
     }
 
     public Task<Sweep?> Get(bool withTrials, ulong changedAfter)
@@ -97,8 +130,8 @@ internal sealed class CoordinatorGrain(
 
     public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepPlan.Stop(state, trial), null));
 
-    public Task<SweepChange> Resume(int? trial, string? trace, bool inexact) =>
-        Change(trial, state => SweepPlan.Resume(state, trial, trace, inexact));
+    public Task<SweepChange> Resume(int? trial, string? trace, bool inexact, bool fresh) =>
+        Change(trial, state => SweepPlan.Resume(state, trial, trace, inexact, fresh));
 
     public Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits, int? priority) =>
         Change(null, state => SweepExtension.Extend(state, spec, moreTrials, limits, priority));
@@ -108,17 +141,15 @@ internal sealed class CoordinatorGrain(
 
     public async Task<SweepChange> Delete()
     {
-        var (next, refusal) = SweepPlan.Delete(State, Id);
-        if (next is null)
+        if (State.Spec is null || !State.IsAtRest())
         {
-            return new SweepChange(null, refusal);
+            var phase = ClusterTelemetry.ToSnakeCase(State.Phase);
+            return new SweepChange(null, State.Spec is null ? null : $"{Id} is {phase}; stop it first, then delete it");
         }
 
         var last = _reader.GetLastKnown();
-        await _files.Delete();
-        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
-        await Write(next);
-        return new SweepChange(last);
+        await _files.Flush();
+        return new SweepChange(last) { KeptFiles = await DeleteResults() };
     }
 
     public Task Notify(int trial)
@@ -137,6 +168,43 @@ internal sealed class CoordinatorGrain(
         }
     }
 
+    /// <summary>Deletes the sweep's results and its record. The results go first, so that a full disk has room for the record.</summary>
+    /// <returns>The files in the sweep's folder that divco didn't write. They stay.</returns>
+    private async Task<IReadOnlyList<string>> DeleteResults()
+    {
+        var folder = Folder;
+        await Task.Run(folder.BeginDeletion);
+        if (State.Spec is not null)
+        {
+            await Write(new CoordinatorState { Phase = SweepPhase.Stopped, IsDeleted = true });
+            await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
+        }
+
+        return await Task.Run(folder.EndDeletion);
+    }
+
+    /// <summary>Adds the decisions that only the sweep's folder has to a record that is missing or old.</summary>
+    private CoordinatorState CatchUp(CoordinatorState recorded, long lastTurn)
+    {
+        try
+        {
+            var current = new SweepResults(Id, options).CatchUp(recorded, lastTurn);
+            log.LogWarning("{Sweep}: its record was older than its results folder; continuing from the folder", Id);
+            _lacksReminder = true;
+            return current;
+        }
+        catch (InvalidDataException e)
+        {
+            log.LogWarning(
+                "{Sweep}: its record is older than its results folder, and {Problem}; the trials continue from their checkpoints, and a copy of the file is {Copy}",
+                Id,
+                e.Message,
+                new DecisionFile(options.GetSweepFolder(Id)).KeepCopy(lastTurn)
+            );
+            return recorded;
+        }
+    }
+
     /// <summary>
     /// Polls the trials, makes decisions, saves them and carries them out, until nothing is left to do. If saving fails, the timer retries.
     /// </summary>
@@ -144,16 +212,21 @@ internal sealed class CoordinatorGrain(
     {
         try
         {
+            await (_lacksReminder ? _timer.RegisterReminder() : Task.CompletedTask);
+            _lacksReminder = false;
+            _onDisk ??= await Task.Run(() => new SweepResults(Id, options).FindTrials(State.Trials.Count));
             for (var round = 0; round < MaxRounds && (round == 0 || _live.HasUpdates(State.Live())); round++)
             {
                 var reports = await _live.SendOrders([.. State.Live()], trial =>
                     _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial))
                 );
-                var known = SweepPlan.MarkForDeletion(
-                    SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports),
-                    _removal.FindLeftovers(reports)
-                );
-                await Write(SweepPlan.Next(known), known);
+                var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
+                foreach (var ended in reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList())
+                {
+                    known = SweepPlan.AddUnlisted(known, ended, await _removal.FindUnlisted(known, ended));
+                }
+
+                await Write(SweepPlan.Next(known, _onDisk), known);
                 await Write(await _removal.Delete(State));
             }
 
@@ -203,7 +276,8 @@ internal sealed class CoordinatorGrain(
             await _timer.RegisterReminder();
         }
 
-        await SpecFile.Update(options.GetSweepFolder(Id), State.Spec, next.Spec!);
+        // Write the spec only if it changed, so that a sweep can be stopped even if the disk is full.
+        await (next.Spec!.Equals(State.Spec) ? Task.CompletedTask : Folder.WriteSpec(next.Spec));
         await Write(next);
         _live.NotifyAll(State.Live());
         if (!State.Phase.HasEnded())

@@ -53,8 +53,8 @@ public sealed record CoordinatorState
     public bool IsDeleted { get; init; }
 
     /// <summary>
-    /// True if a user allowed trials to resume from checkpoints with different arithmetic,
-    /// such as those of an earlier release. The weights then can't be reproduced bit for bit.
+    /// True if a user allowed trials to continue from checkpoints of another hardware
+    /// class or arithmetic. The weights then can't be reproduced bit for bit.
     /// </summary>
     [Id(110)]
     public bool Inexact { get; init; }
@@ -93,7 +93,7 @@ public sealed record CoordinatorState
     [Id(320)]
     public bool Fresh { get; init; }
 
-    /// <summary>Number of the last turn (round of decisions) in decisions.jsonl, if this record was rebuilt from that file. Otherwise 0.</summary>
+    /// <summary>Number of the last turn (round of decisions) that this record took from decisions.jsonl. 0 if it took none.</summary>
     [Id(330)]
     public long EarlierTurns { get; init; }
 }
@@ -188,10 +188,14 @@ public sealed record TrialRecord
     [Id(350)]
     public bool HasProblem { get; init; }
 
-    /// <summary>
-    /// First quorum epoch of this record (a number that increases with each new set of workers).
-    /// Checkpoints with a lower quorum epoch are older than the record, and are never deleted.
-    /// </summary>
+    [Id(21)]
+    public TrialConflict Conflict { get; init; }
+
+    /// <summary>True if a user has allowed the queued trial to start over, in case it can't continue from its checkpoints.</summary>
+    [Id(22)]
+    public bool MayStartOver { get; init; }
+
+    /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
     [Id(20)]
     public uint FirstEpoch { get; init; }
 
@@ -290,6 +294,17 @@ internal static class SweepPhases
             .Wanted.Select(wanted => wanted.Origin)
             .Concat(state.Live().Where(trial => trial.Checkpoints.Count == 0).Select(trial => trial.Origin))
             .Any(origin => origin?.Trial == toDelete.Trial && origin.Checkpoint == toDelete.Name);
+
+    /// <summary>Returns true if a trial waits for a decision that no user has made yet.</summary>
+    public static bool NeedsDecision(this CoordinatorState state, TrialRecord trial) =>
+        trial is { Phase: TrialPhase.Queued, Stop: false }
+        && trial.Conflict switch
+        {
+            TrialConflict.None => false,
+            TrialConflict.NotExact => !state.Inexact && !trial.MayStartOver,
+            TrialConflict.Unusable => !trial.MayStartOver,
+            _ => true,
+        };
 
     public static bool HasEnded(this SweepPhase phase) =>
         phase is SweepPhase.Stopped or SweepPhase.Succeeded or SweepPhase.Failed;

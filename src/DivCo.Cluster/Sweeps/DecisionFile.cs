@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using DivCo.Cluster.Trials;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -30,7 +31,43 @@ internal sealed class DecisionFile(string folder)
     public void Open(long length, IEnumerable<SweepEvent> since)
     {
         _truncateTo = length;
+        _pending.Clear();
         _pending.AddRange(since);
+    }
+
+    /// <summary>Returns the turn of the last readable line, and the file's length without an unfinished last line. Zeros if there is no file.</summary>
+    public (long Turn, long Length) ReadEnd()
+    {
+        if (!File.Exists(Path))
+        {
+            return default;
+        }
+
+        using var file = File.OpenHandle(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        var length = 0L;
+        foreach (var (begin, bytes) in MetricsFile.ReadLinesBackwards(file))
+        {
+            length = Math.Max(length, begin + bytes.Length + 1);
+            try
+            {
+                return (SweepEvent.Parse(Encoding.UTF8.GetString(bytes)).Turn, length);
+            }
+            catch (JsonException)
+            {
+                // Try the line before it.
+            }
+        }
+
+        return (0, length);
+    }
+
+    /// <summary>Keeps a copy of a damaged file, because the next write removes the lines that the record lacks.</summary>
+    /// <returns>The path of the copy.</returns>
+    public string KeepCopy(long lastTurn)
+    {
+        var copy = $"{Path}.old-{lastTurn}";
+        File.Copy(Path, copy, overwrite: true);
+        return copy;
     }
 
     /// <summary>Appends events to the file. If that fails, the next call writes them too.</summary>

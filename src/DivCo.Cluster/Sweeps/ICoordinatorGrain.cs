@@ -12,8 +12,8 @@ public interface ICoordinatorGrain : ISweepReports
     /// <param name="submitter">Name of the caller.</param>
     /// <param name="fresh">True to train every trial, even if it could reuse the results of an earlier one.</param>
     /// <param name="team">Team of the caller. Null if the caller has none.</param>
-    /// <returns>False if the id belongs to a sweep with another spec.</returns>
-    Task<bool> Submit(
+    /// <returns>The reason why the sweep can't have this id. Null if it was accepted.</returns>
+    Task<string?> Submit(
         SweepSpec spec,
         string? trace = null,
         string? submitter = null,
@@ -38,7 +38,7 @@ public interface ICoordinatorGrain : ISweepReports
     Task<SweepChange> Stop(int? trial);
 
     /// <summary>Resumes one trial, or all stopped and failed trials if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false);
+    Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false, bool fresh = false);
 
     /// <summary>Deletes a sweep that has ended, and its results. The sweep's id can't be used again.</summary>
     Task<SweepChange> Delete();
@@ -62,4 +62,9 @@ public interface ICoordinatorGrain : ISweepReports
 /// <param name="Sweep">The sweep after the change. Null if the sweep or trial doesn't exist, or the change was refused.</param>
 /// <param name="Refusal">Why the change was refused. Null if it was made.</param>
 [GenerateSerializer, Immutable]
-public sealed record SweepChange([property: Id(0)] Sweep? Sweep, [property: Id(1)] string? Refusal = null);
+public sealed record SweepChange([property: Id(0)] Sweep? Sweep, [property: Id(1)] string? Refusal = null)
+{
+    /// <summary>Files that stay in the folder of a deleted sweep, because divco didn't write them.</summary>
+    [Id(2)]
+    public IReadOnlyList<string> KeptFiles { get; init; } = [];
+}

@@ -24,36 +24,13 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         Func<int, TrialSpec, TrialResults> results
     )
     {
-        var decided = decisions.Aggregate(new CoordinatorState(), (state, one) => one.Apply(state)) with
+        var empty = new CoordinatorState
         {
-            DecidedAt = decisions[^1].At,
-        };
-        var shown = (summary?.Status.Trials ?? []).ToDictionary(trial => TrialId.Parse(trial.Id).Index);
-        var state = decided with
-        {
-            SubmittedAt = decisions[0].At,
             SubmittedBy = summary?.Status.HasSubmittedBy == true ? summary.Status.SubmittedBy : null,
             Team = summary?.Status.HasTeam == true ? summary.Status.Team : null,
-            EarlierTurns = decisions[^1].Turn,
-            Trials = TrialList.From([
-                .. decided.Trials.Select(trial =>
-                {
-                    var resolved = SweepPlan.Resolve(decided.Spec!, trial);
-                    var last = shown.GetValueOrDefault(trial.Index);
-                    return Complete(
-                        decided.Spec!,
-                        trial with
-                        {
-                            Resolved = resolved,
-                            Times = FindTimes(trial, last?.TimeSpent, last?.EndedAt, decided.DecidedAt),
-                        },
-                        last,
-                        results(trial.Index, resolved)
-                    );
-                }),
-            ]),
         };
-        state = SweepPlan.End(state.Phase.HasEnded() ? state : Stop(state));
+        var decided = CatchUp(empty, decisions, summary, results);
+        var state = decided.Phase.HasEnded() ? decided : SweepPlan.End(Stop(decided));
         return new RebuiltSweep(
             state,
             [
@@ -62,6 +39,44 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
                     .Select(one => one with { Turn = state.EarlierTurns + 1, At = state.DecidedAt }),
             ]
         );
+    }
+
+    /// <summary>Applies the decisions that a record lacks, and reads the results of the trials that they concern.</summary>
+    /// <param name="missing">The lines of decisions.jsonl after the record's last turn. There is at least one.</param>
+    /// <inheritdoc cref="Create"/>
+    public static CoordinatorState CatchUp(
+        CoordinatorState recorded,
+        IReadOnlyList<SweepEvent> missing,
+        Sweep? summary,
+        Func<int, TrialSpec, TrialResults> results
+    )
+    {
+        var decided = missing.Aggregate(recorded, (state, one) => one.Apply(state));
+        var shown = (summary?.Status.Trials ?? []).ToDictionary(trial => TrialId.Parse(trial.Id).Index);
+        var completed =
+            from index in missing.Select(one => one.Trial).OfType<int>().Distinct()
+            let trial = decided.Trials[index]
+            let resolved = SweepPlan.Resolve(decided.Spec!, trial)
+            let last = shown.GetValueOrDefault(index)
+            let times = FindTimes(trial, last?.TimeSpent, last?.EndedAt, missing[^1].At)
+            select Complete(
+                decided.Spec!,
+                trial with
+                {
+                    Resolved = resolved,
+                    Times = times,
+                },
+                last,
+                results(index, resolved)
+            );
+        var state = decided with
+        {
+            SubmittedAt = recorded.Spec is null ? missing[0].At : recorded.SubmittedAt,
+            DecidedAt = missing[^1].At,
+            EarlierTurns = missing[^1].Turn,
+            Trials = TrialList.From(decided.Trials).With([.. completed]),
+        };
+        return state.Phase.HasEnded() ? SweepPlan.End(state) : state;
     }
 
     /// <summary>Adds to the trial what decisions.jsonl doesn't contain: metrics, checkpoints, and details that sweep.json shows.</summary>
@@ -80,18 +95,21 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
             }
         }
 
-        var checkpoints = CheckpointLedger
-            .Update([], results.Checkpoints.ToLedger(), spec, trial.Resolved!.Checkpoint)
-            .Ledger;
+        // A borrowed checkpoint only counts if the trial has listed it: the others are states from which it started.
+        var newest = trial.Checkpoints.LastOrDefault();
+        var own = results.Checkpoints.Intact.Where(entry =>
+            entry.Epoch >= trial.FirstEpoch
+            && (!entry.IsBorrowed || (trial.Origin is null && entry.Step <= newest?.Step))
+        );
+        var checkpoints = CheckpointLedger.Update([], [.. own], spec, trial.Resolved!).Ledger;
         return trial with
         {
             Step = latest.Step,
             Metrics = latest.Values,
             Epoch = Math.Max(shown?.Epoch ?? 0, results.Checkpoints.HighestEpoch),
-            FirstEpoch = results.Checkpoints.HighestEpoch + 1,
             Checkpoints = checkpoints,
             Values = SweepPlan.MergeValues(spec, trial.Values, checkpoints),
-            Collapse = Complete(trial.Collapse, new CollapseWatch().Add(evaluated, trial.Resolved), shown?.Collapse),
+            Collapse = Complete(trial.Collapse, new CollapseWatch().Add(evaluated, trial.Resolved!), shown?.Collapse),
             Remark = shown?.Remark,
             Reused = shown?.Reused is { } reused ? new ReusedSteps(reused.TrialId, reused.Steps) : null,
         };

@@ -84,6 +84,9 @@ internal sealed record SweepEvent
 
     public bool? Collapsed { get; init; }
 
+    /// <summary>First quorum epoch of a new training. If this is set, a user started the trial over, and its earlier values no longer count.</summary>
+    public uint? FirstEpoch { get; init; }
+
     /// <summary>When the trial first trained.</summary>
     public DateTimeOffset? StartedAt { get; init; }
 
@@ -170,6 +173,7 @@ internal sealed record SweepEvent
             index < state.Trials.Count
                 ? state.Trials[index]
                 : new TrialRecord { Index = index, Parameters = new Struct() };
+        old = FirstEpoch is { } first ? SweepPlan.StartOver(old, first) : old;
         var trial = old with
         {
             Parameters = Parameters ?? old.Parameters,
@@ -215,6 +219,8 @@ internal sealed record SweepEvent
     private static SweepEvent? Diff(TrialRecord? before, TrialRecord after, SweepEventKind kind)
     {
         var old = before ?? new TrialRecord { Index = after.Index, Parameters = after.Parameters };
+        var firstEpoch = IfChanged(old.FirstEpoch, after.FirstEpoch);
+        old = firstEpoch is { } first ? SweepPlan.StartOver(old, first) : old;
         var last = old.Values.Count > 0 ? old.Values[^1].Step : -1;
         var (newest, isNewer) = (
             after.Checkpoints.LastOrDefault(),
@@ -239,6 +245,7 @@ internal sealed record SweepEvent
                     ? [.. after.Values.Where(value => value.Step > last)]
                     : null,
             Collapsed = IfChanged(old.Collapse.Found is not null, after.Collapse.Found is not null),
+            FirstEpoch = firstEpoch,
             StartedAt = old.StartedAt == after.StartedAt ? null : after.StartedAt,
             EndedAt = old.EndedAt == after.EndedAt ? null : after.EndedAt,
             TrainsSince = old.TrainsSince == after.TrainsSince ? null : after.TrainsSince,

@@ -21,14 +21,18 @@ internal static class SweepPlan
             Trace = trace,
         };
 
-    /// <summary>
-    /// Returns the record of a deleted sweep, or the reason why it can't be deleted now. Both are null if there is no sweep.
-    /// </summary>
-    public static (CoordinatorState? Next, string? Refusal) Delete(CoordinatorState state, string id) =>
-        state.Spec is null ? (null, null)
-        : !state.IsAtRest()
-            ? (null, $"{id} is {ClusterTelemetry.ToSnakeCase(state.Phase)}; stop it first, then delete it")
-        : (new CoordinatorState { Phase = state.Phase, IsDeleted = true }, null);
+    /// <summary>Returns the record of a sweep that a user submits. If its folder has unfinished trials, they continue.</summary>
+    /// <param name="found">The sweep according to its folder. It has no spec if the folder is new.</param>
+    public static CoordinatorState Submit(CoordinatorState found, SweepSpec spec, DateTimeOffset now, string? trace)
+    {
+        if (found.Spec is null)
+        {
+            return Create(spec, now, trace);
+        }
+
+        var state = found with { Spec = spec, DecidedAt = now, Trace = trace };
+        return state.Phase == SweepPhase.Succeeded ? Reopen(state, "submitted again") : Resume(state, index: null);
+    }
 
     /// <summary>Updates the sweep with the reports of its trials. Reports about an earlier run are ignored.</summary>
     public static CoordinatorState ApplyReports(CoordinatorState state, IReadOnlyDictionary<int, TrialReport> reports)
@@ -43,17 +47,21 @@ internal static class SweepPlan
             .Keys.Select(index => known[index])
             .Select(trial =>
             {
-                if (!reports.TryGetValue(trial.Index, out var report) || report.Run != trial.Run)
+                var report = reports[trial.Index];
+                if (report.Run != trial.Run)
                 {
-                    return trial;
+                    // The trial only knows a later run if the sweep's record is old. A new run makes it read its folder.
+                    return report.Run < trial.Run ? trial : trial with { Run = report.Run + 1 };
                 }
+
+                trial = report.FirstEpoch > trial.FirstEpoch ? StartOver(trial, report.FirstEpoch) : trial;
 
                 var resolved = Resolve(state.Spec!, trial);
                 var (ledger, dropped) = CheckpointLedger.Update(
                     trial.Checkpoints,
                     report.Proposals,
                     state.Spec!,
-                    resolved.Checkpoint
+                    resolved
                 );
                 toDelete.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
 
@@ -79,7 +87,8 @@ internal static class SweepPlan
                     Devices = report.Devices,
                     Waiting = report.Waiting,
                     HasProblem = report.HasProblem,
-                    FirstEpoch = report.FirstEpoch,
+                    Conflict = report.Conflict,
+                    MayStartOver = trial.MayStartOver && report.Phase == TrialPhase.Queued,
                     Checkpoints = ledger,
                     Collapse = collapse,
                     StartedAt = report.StartedAt,
@@ -93,14 +102,48 @@ internal static class SweepPlan
         return state with { Trials = known.With(trials), Doomed = [.. toDelete.Distinct()] };
     }
 
-    /// <summary>Marks checkpoint folders for deletion if the sweep's record doesn't list them.</summary>
-    public static CoordinatorState MarkForDeletion(CoordinatorState state, IEnumerable<DroppedCheckpoint> found)
+    /// <summary>Forgets the results of a trial that a user has started over.</summary>
+    public static TrialRecord StartOver(TrialRecord trial, uint firstEpoch) =>
+        trial with
+        {
+            FirstEpoch = firstEpoch,
+            MayStartOver = false,
+            Checkpoints = [],
+            Values = [],
+            Collapse = new(),
+            Reused = null,
+            JudgedAt = trial.JudgedAt == TrialRecord.NeverJudge ? trial.JudgedAt : 0,
+            Rung = 0,
+        };
+
+    /// <summary>Applies the keep rules to intact checkpoints of an ended trial that no worker has reported.</summary>
+    public static CoordinatorState AddUnlisted(
+        CoordinatorState state,
+        int index,
+        IReadOnlyList<CheckpointEntry> unlisted
+    )
     {
-        var orphans = found
-            .Where(folder => state.Trials[folder.Trial].Checkpoints.All(entry => entry.Name != folder.Name))
-            .Except(state.Doomed)
-            .ToList();
-        return orphans.Count == 0 ? state : state with { Doomed = [.. state.Doomed, .. orphans] };
+        if (unlisted.Count == 0)
+        {
+            return state;
+        }
+
+        var (trial, resolved) = (state.Trials[index], Resolve(state.Spec!, state.Trials[index]));
+        List<CheckpointEntry> own =
+        [
+            .. unlisted.Where(entry =>
+                !entry.IsBorrowed && entry.Epoch >= trial.FirstEpoch && entry.Step <= resolved.Steps
+            ),
+        ];
+        var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved);
+        var toDelete = dropped.Concat(unlisted.Where(entry => entry.IsBorrowed));
+        return state with
+        {
+            Trials = TrialList
+                .From(state.Trials)
+                .With([trial with { Checkpoints = ledger, Values = MergeValues(state.Spec!, trial.Values, ledger) }]),
+            Doomed = [.. state.Doomed.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name)))],
+        };
     }
 
     public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial)
@@ -116,7 +159,8 @@ internal static class SweepPlan
         )
         {
             Trace = state.Trace,
-            SubmittedAt = state.SubmittedAt,
+            FirstEpoch = trial.FirstEpoch,
+            MayStartOver = trial.MayStartOver,
             Inexact = state.Inexact,
             Origin = trial.Origin,
             AtOnce = state.Spec.Limits.MaxConcurrent,
@@ -143,7 +187,8 @@ internal static class SweepPlan
     /// <summary>
     /// Makes the sweep's next decisions. Resumes or creates trials until enough of them are running, and ends the sweep when nothing is left to do.
     /// </summary>
-    public static CoordinatorState Next(CoordinatorState state)
+    /// <param name="onDisk">The settings of trials that have checkpoints although the record lacks them, by index.</param>
+    public static CoordinatorState Next(CoordinatorState state, IReadOnlyDictionary<int, TrialSpec>? onDisk = null)
     {
         if (state.Phase.HasEnded())
         {
@@ -168,16 +213,9 @@ internal static class SweepPlan
             {
                 state = promoted;
             }
-            else if (
-                (state.Wanted.Count > 0 || state.Trials.Count - TrialList.From(state.Trials).OwnCount < total)
-                && TrialSearch.DrawNext(state) is { } drawn
-            )
+            else if (CreateTrial(state, total, onDisk?.GetValueOrDefault(state.Trials.Count)) is { } created)
             {
-                state = state with
-                {
-                    Trials = TrialList.From(state.Trials).With([drawn with { Resolved = Resolve(spec, drawn) }]),
-                    Wanted = [.. state.Wanted.Skip(1)],
-                };
+                state = created;
             }
             else
             {
@@ -188,6 +226,25 @@ internal static class SweepPlan
         }
 
         return active > 0 ? state with { Reason = DescribeProgress(state, total) } : End(state, total);
+    }
+
+    /// <summary>Adds the sweep's next trial. Null if none is left, or if other trials have to report results first.</summary>
+    /// <param name="found">The settings in the trial's folder. Null if it has no checkpoints.</param>
+    private static CoordinatorState? CreateTrial(CoordinatorState state, int total, TrialSpec? found)
+    {
+        var trials = TrialList.From(state.Trials);
+        var drawn =
+            state.Wanted.Count > 0 || trials.Count - trials.OwnCount < total ? TrialSearch.DrawNext(state) : null;
+        if ((found is null ? drawn : TrialAdoption.Adopt(state, found, drawn)) is not { } trial)
+        {
+            return null;
+        }
+
+        return state with
+        {
+            Trials = trials.With([trial with { Resolved = Resolve(state.Spec!, trial) }]),
+            Wanted = ReferenceEquals(trial, drawn) ? [.. state.Wanted.Skip(1)] : state.Wanted,
+        };
     }
 
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
@@ -253,19 +310,38 @@ internal static class SweepPlan
     /// Resumes one trial, or the whole sweep if <paramref name="index"/> is null. Returns a refusal if that isn't possible now.
     /// </summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
-    /// <param name="inexact">
-    /// True to let trials resume from checkpoints with different arithmetic, such as
-    /// those of an earlier release. The weights then can't be reproduced bit for bit.
-    /// </param>
+    /// <param name="inexact">True to let trials continue from checkpoints of another hardware class or arithmetic, if they have to.</param>
+    /// <param name="fresh">True to let the queued trials start over if they can't continue. Trials that can continue do so.</param>
     public static (CoordinatorState? Next, string? Refusal) Resume(
         CoordinatorState state,
         int? index,
         string? trace,
-        bool inexact
-    ) =>
-        FindResumeRefusal(state, index) is { } refusal
-            ? (null, refusal)
-            : (Resume(state, index) with { Trace = trace ?? state.Trace, Inexact = inexact || state.Inexact }, null);
+        bool inexact,
+        bool fresh = false
+    )
+    {
+        // A queued trial needs no new run, only the decision.
+        var isQueued = (inexact || fresh) && index is { } one && state.Trials[one].Phase == TrialPhase.Queued;
+        if (!isQueued && FindResumeRefusal(state, index) is { } refusal)
+        {
+            return (null, refusal);
+        }
+
+        state = isQueued ? state : Resume(state, index);
+        var mayStartOver = state
+            .Live()
+            .Where(trial => fresh && trial.Phase == TrialPhase.Queued && trial.Index == (index ?? trial.Index))
+            .Select(trial => trial with { MayStartOver = true });
+        return (
+            state with
+            {
+                Trace = trace ?? state.Trace,
+                Inexact = inexact || state.Inexact,
+                Trials = TrialList.From(state.Trials).With([.. mayStartOver]),
+            },
+            null
+        );
+    }
 
     public static CoordinatorState StopTrial(CoordinatorState state, int index) =>
         state with
@@ -374,6 +450,7 @@ internal static class SweepPlan
             Halt = TrialHalt.None,
             Phase = TrialPhase.Queued,
             Reason = reason,
+            Conflict = TrialConflict.None,
         };
 
     /// <summary>
@@ -409,8 +486,9 @@ internal static class SweepPlan
         || before.JudgedAt != after.JudgedAt
         || before.Halt != after.Halt
         || before.Collapse != after.Collapse
-        || before.Checkpoints.Count != after.Checkpoints.Count
-        || before.Checkpoints.LastOrDefault()?.Name != after.Checkpoints.LastOrDefault()?.Name
+        || before.MayStartOver != after.MayStartOver
+        || before.FirstEpoch != after.FirstEpoch
+        || !before.Checkpoints.Select(entry => entry.Name).SequenceEqual(after.Checkpoints.Select(entry => entry.Name))
         // A checkpoint may get more metrics after it was reported.
         || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 

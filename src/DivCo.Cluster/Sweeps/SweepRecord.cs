@@ -34,6 +34,9 @@ internal sealed class SweepRecord(
     private readonly HashSet<int> _stale = [];
     private long _batch;
 
+    /// <summary>The state that the journal has, if <see cref="State"/> has since caught up with the results folder. Otherwise null.</summary>
+    private CoordinatorState? _stored;
+
     public CoordinatorState State { get; private set; } = new();
 
     private string Name => NameOf(id);
@@ -43,8 +46,11 @@ internal sealed class SweepRecord(
     /// new revisions are higher than all earlier ones, and the silo that coordinated the sweep before
     /// can't write any more.
     /// </summary>
-    public async Task Open()
+    /// <param name="catchUp">Returns a state with the decisions after a turn, or the same object if that fails. Only called if the record is older than the sweep's decisions.jsonl.</param>
+    public async Task Open(Func<CoordinatorState, long, CoordinatorState>? catchUp = null)
     {
+        // Read the file before the journal. In the other order, another coordinator's new decision would make the journal seem old.
+        var end = await Task.Run(decisions.ReadEnd);
         var state = head.State;
         List<TrialRecord> trials = [];
         for (var page = 0; page < state.Pages.Count; page++)
@@ -69,12 +75,12 @@ internal sealed class SweepRecord(
             foreach (var trial in change.Trials)
             {
                 Put(trials, trial);
+                _stale.Add(trial.Index / PageSize);
             }
 
             if (change.Head.DecisionBytes > length)
             {
-                // This is the first batch of a rebuilt record. The sweep already has a
-                // decisions.jsonl of this length, and later events are appended to it.
+                // This batch took its decisions from a decisions.jsonl of this length. Later events are appended to it.
                 (length, events) = (change.Head.DecisionBytes, []);
             }
 
@@ -92,9 +98,29 @@ internal sealed class SweepRecord(
                 ),
             ]),
         };
-        if (State.Spec is null || State.Phase.HasEnded() || !await TakeOver())
+        if (State.Spec is not null && catchUp is not null)
+        {
+            await CatchUp(end, catchUp);
+        }
+
+        if (State.Spec is null || (State.Phase.HasEnded() && _stored is null) || !await TakeOver())
         {
             written(_batch, []);
+        }
+    }
+
+    /// <summary>Takes over the decisions of a sweep that has a folder, but no record. The next write saves them.</summary>
+    public async Task CatchUp(Func<CoordinatorState, long, CoordinatorState> catchUp) =>
+        await CatchUp(await Task.Run(decisions.ReadEnd), catchUp);
+
+    private async Task CatchUp((long Turn, long Length) end, Func<CoordinatorState, long, CoordinatorState> catchUp)
+    {
+        var (recorded, lastTurn) = (State, State.EarlierTurns + _batch);
+        var current = end.Turn > lastTurn ? await Task.Run(() => catchUp(recorded, lastTurn)) : recorded;
+        if (!ReferenceEquals(current, recorded))
+        {
+            (_stored, State) = (recorded, current with { DecisionBytes = end.Length });
+            decisions.Open(end.Length, []);
         }
     }
 
@@ -148,8 +174,11 @@ internal sealed class SweepRecord(
                 .. SweepEvent.Diff(known, next, SweepEventKind.Decided),
             ];
         events = [.. events.Select(one => one with { Turn = next.EarlierTurns + _batch + 1, At = next.DecidedAt })];
-        var changed = SweepPlan.FindChangedTrials(State, next).ToList();
-        var spec = ReferenceEquals(next.Spec, State.Spec) ? null : next.Spec;
+        var changed =
+            _stored is null || next.IsDeleted
+                ? SweepPlan.FindChangedTrials(State, next).ToList()
+                : [.. Enumerable.Range(0, next.Trials.Count)];
+        var spec = ReferenceEquals(next.Spec, (_stored ?? State).Spec) ? null : next.Spec;
         var batch = new SweepChangeBatch(
             next with
             {
@@ -169,7 +198,7 @@ internal sealed class SweepRecord(
             );
         }
 
-        _batch++;
+        (_batch, _stored) = (_batch + 1, null);
         _stale.UnionWith(changed.Select(index => index / PageSize));
         State = next with { Trials = TrialList.From(next.Trials) };
         written(_batch, changed);

@@ -12,6 +12,7 @@ namespace DivCo.Cluster.Sweeps;
 internal sealed class SweepResults(string id, ServerOptions options)
 {
     private const string Summary = "sweep.json";
+    private const int MaxSettingsBytes = 1 << 20;
 
     private readonly List<string> _unusable = [];
 
@@ -26,28 +27,13 @@ internal sealed class SweepResults(string id, ServerOptions options)
             .. Directory
                 .EnumerateDirectories(results)
                 .Where(folder =>
-                    File.Exists(Path.Combine(folder, SpecFile.Name)) || File.Exists(Path.Combine(folder, Summary))
+                    File.Exists(Path.Combine(folder, SweepFolder.SpecName))
+                    || File.Exists(Path.Combine(folder, Summary))
                 )
                 .Select(folder => Path.GetFileName(folder))
                 .Where(SweepId.IsValid)
                 .Order(StringComparer.Ordinal),
         ];
-
-    /// <summary>Returns the length of decisions.jsonl in bytes, without an unfinished last line.</summary>
-    public long GetDecisionBytes()
-    {
-        using var file = new BufferedStream(File.OpenRead(Decisions));
-        for (var end = file.Length; end > 0; end--)
-        {
-            file.Position = end - 1;
-            if (file.ReadByte() == '\n')
-            {
-                return end;
-            }
-        }
-
-        return 0;
-    }
 
     /// <exception cref="InvalidDataException">The sweep can't be rebuilt. The message says why, and what to do instead.</exception>
     public RebuiltSweep Rebuild()
@@ -55,7 +41,7 @@ internal sealed class SweepResults(string id, ServerOptions options)
         if (!File.Exists(Decisions))
         {
             throw new InvalidDataException(
-                $"it has no {DecisionFile.Name}; to continue it, submit its {SpecFile.Name} with --id {id}"
+                $"it has no {DecisionFile.Name}; to continue it, submit its {SweepFolder.SpecName} with --id {id}"
             );
         }
 
@@ -63,11 +49,74 @@ internal sealed class SweepResults(string id, ServerOptions options)
         if (decisions is not [{ Spec: not null }, ..])
         {
             throw new InvalidDataException(
-                $"the beginning of its {DecisionFile.Name} is missing; to continue it, submit its {SpecFile.Name} with --id {id}"
+                $"the beginning of its {DecisionFile.Name} is missing; to continue it, submit its {SweepFolder.SpecName} with --id {id}"
             );
         }
 
         return RebuiltSweep.Create(decisions, ReadSummary(), ReadTrial);
+    }
+
+    /// <summary>Returns a record with the decisions that it lacks.</summary>
+    /// <param name="lastTurn">The last turn (round of decisions) that the record has. 0 for a record without a sweep.</param>
+    /// <exception cref="InvalidDataException">decisions.jsonl is damaged, or some of those decisions are missing in it too.</exception>
+    public CoordinatorState CatchUp(CoordinatorState recorded, long lastTurn)
+    {
+        List<SweepEvent> missing = [.. DecisionFile.Read(Decisions).Where(one => one.Turn > lastTurn)];
+        var trials = missing
+            .Select(one => one.Trial)
+            .OfType<int>()
+            .Where(index => index >= recorded.Trials.Count)
+            .Distinct();
+        var isWhole =
+            missing.Count > 0
+            && (recorded.Spec ?? missing[0].Spec) is not null
+            && trials.Index().All(one => one.Item == recorded.Trials.Count + one.Index);
+        return isWhole
+            ? RebuiltSweep.CatchUp(recorded, missing, ReadSummary(), ReadTrial)
+            : throw new InvalidDataException($"{Decisions} lacks some decisions");
+    }
+
+    /// <summary>Returns the settings of the trials that have a checkpoint, by index, from <paramref name="first"/> on.</summary>
+    public Dictionary<int, TrialSpec> FindTrials(int first)
+    {
+        Dictionary<int, TrialSpec> found = [];
+        var trials = Path.Combine(options.GetSweepFolder(id), "trials");
+        foreach (var path in Directory.Exists(trials) ? Directory.EnumerateDirectories(trials) : [])
+        {
+            var folder = new CheckpointFolder(new TrialFolders(path).Checkpoints);
+            if (
+                int.TryParse(Path.GetFileName(path), out var index)
+                && index >= first
+                && folder
+                    .ListNames()
+                    .OrderByDescending(FoundCheckpoints.Locate)
+                    .Select(name => ReadSettings(folder, name))
+                    .FirstOrDefault(settings => settings is not null)
+                    is { } trial
+            )
+            {
+                found[index] = trial;
+            }
+        }
+
+        return found;
+    }
+
+    /// <returns>Null if the checkpoint's settings can't be read, or don't match its manifest.</returns>
+    private static TrialSpec? ReadSettings(CheckpointFolder folder, string name)
+    {
+        try
+        {
+            var file = new FileInfo(Path.Combine(folder.Root, name, CheckpointFolder.TrialFile));
+            var trial = TrialFile.Read(file.Length <= MaxSettingsBytes ? File.ReadAllText(file.FullName) : "");
+            folder.ReadManifest(name, TrialHash.Of(trial));
+            return trial;
+        }
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or InvalidDataException or CheckpointException)
+        {
+            return null;
+        }
     }
 
     private Sweep? ReadSummary()
@@ -86,22 +135,14 @@ internal sealed class SweepResults(string id, ServerOptions options)
     {
         var files = options.GetTrialFolders(new TrialId(id, index));
         var (folder, hash) = (new CheckpointFolder(files.Checkpoints), TrialHash.Of(trial));
-        List<CheckpointEntry> usable = [];
-        foreach (var name in folder.ListNames())
-        {
-            try
-            {
-                // Don't verify gigabytes of weights here: a trial verifies its checkpoint when it resumes.
-                usable.Add(CheckpointEntry.From(folder.Find(name, hash)));
-            }
-            catch (CheckpointException)
-            {
-                _unusable.Add($"{index}/{name}");
-            }
-        }
 
+        // Don't verify gigabytes of weights here: that happens before a trial resumes from a checkpoint, or deletes an older one.
+        var found = FoundCheckpoints.Read(folder.ListNames(), known: [], name =>
+            CheckpointEntry.From(folder.Find(name, hash))
+        );
+        _unusable.AddRange(found.Unusable.Select(one => $"{index}/{one.Name}").Reverse());
         return new TrialResults(
-            new FoundCheckpoints(FoundCheckpoints.FindHighestEpoch(folder), usable),
+            found,
             File.Exists(files.Metrics)
                 ? File.ReadLines(files.Metrics)
                     .Select(line => MetricsLine.Parse(Encoding.UTF8.GetBytes(line)))

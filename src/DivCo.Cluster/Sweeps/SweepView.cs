@@ -187,6 +187,7 @@ internal static class SweepView
             EndedAt = trial.EndedAt?.ToTimestamp(),
             Waiting = trial.Phase.HasEnded() ? "" : trial.Waiting,
             HasProblem = trial.HasProblem && !trial.Phase.HasEnded(),
+            NeedsDecision = state.NeedsDecision(trial),
             Revision = (ulong)live.RevisionOf(trial.Index),
             Proposed = trial.Proposed,
             Judged = trial.Judged,
@@ -313,32 +314,4 @@ internal static class TimeSpentView
 
     /// <summary>Rounds to the nearest tick. TimeSpan.FromSeconds would round down.</summary>
     private static TimeSpan FromSeconds(double seconds) => new((long)Math.Round(seconds * TimeSpan.TicksPerSecond));
-}
-
-/// <summary>The file spec.yaml in a sweep's results: the complete spec, which can be submitted again.</summary>
-internal static class SpecFile
-{
-    public const string Name = "spec.yaml";
-
-    /// <summary>
-    /// Returns true if a folder contains no sweep, or one with the same spec. The folder may contain a
-    /// sweep that this cluster doesn't know, because its records were lost or belong to another cluster.
-    /// </summary>
-    public static bool IsFreeFor(string folder, SweepSpec spec)
-    {
-        var path = Path.Combine(folder, Name);
-        return !File.Exists(path) || File.ReadAllText(path) == SweepDocument.Write(spec);
-    }
-
-    /// <summary>Writes the spec only if it changed, so that a sweep can be stopped even if the disk is full.</summary>
-    public static Task Update(string folder, SweepSpec? before, SweepSpec next) =>
-        next.Equals(before) ? Task.CompletedTask : Write(folder, next);
-
-    private static async Task Write(string folder, SweepSpec spec)
-    {
-        Directory.CreateDirectory(folder);
-        var next = Path.Combine(folder, Name + ".next");
-        await File.WriteAllTextAsync(next, SweepDocument.Write(spec));
-        File.Move(next, Path.Combine(folder, Name), overwrite: true);
-    }
 }

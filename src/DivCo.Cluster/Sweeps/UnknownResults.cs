@@ -18,7 +18,7 @@ internal static class UnknownResults
         {
             var unknown = Directory
                 .EnumerateDirectories(options.Results)
-                .Where(folder => File.Exists(Path.Combine(folder, SpecFile.Name)))
+                .Where(folder => File.Exists(Path.Combine(folder, SweepFolder.SpecName)))
                 .Select(folder => Path.GetFileName(folder))
                 .Where(SweepId.IsValid)
                 .ToHashSet();

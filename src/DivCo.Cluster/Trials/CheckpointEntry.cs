@@ -50,6 +50,42 @@ public sealed record CheckpointEntry(
         return !HasMetrics || (isDue && LeftOut is null && !Metrics.Keys.Any(MetricNames.IsEvaluated));
     }
 
+    /// <summary>Hardware class that computed the weights. Only devices of this class can continue the training exactly.</summary>
+    [Id(10)]
+    public string HardwareClass { get; init; } = "";
+
+    /// <summary>Version of the arithmetic that computed the weights.</summary>
+    [Id(11)]
+    public int Arithmetic { get; init; } = CheckpointManifest.CurrentArithmetic;
+
+    /// <summary>True if the training has moved to another hardware class or arithmetic on its way here.</summary>
+    [Id(12)]
+    public bool IsInexact { get; init; }
+
+    /// <summary>True if the checkpoint was copied from another trial. No quorum has the epoch 0.</summary>
+    internal bool IsBorrowed => Epoch == 0;
+
+    /// <summary>
+    /// Returns the checkpoints that lead to the one with the highest epoch and step, oldest first. Leaves out a
+    /// checkpoint if a later quorum went back to its step or before it. So a stale worker never replaces newer work.
+    /// </summary>
+    internal static List<CheckpointEntry> ToHistory(IEnumerable<CheckpointEntry> checkpoints)
+    {
+        List<CheckpointEntry> history = [];
+        foreach (var entry in checkpoints.OrderByDescending(entry => (entry.Epoch, entry.Step)))
+        {
+            if (history.Count == 0 || entry.Step < history[^1].Step)
+            {
+                history.Add(entry);
+            }
+        }
+
+        history.Reverse();
+        return history;
+    }
+
+    internal TrainedState ToTrainedState() => new(Step, Epoch, HardwareClass, Arithmetic, IsInexact);
+
     /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>
     public bool Completes(CheckpointEntry known) =>
         known.Name == Name && (Metrics.Count > known.Metrics.Count || (LeftOut is not null && known.LeftOut is null));
@@ -73,6 +109,9 @@ public sealed record CheckpointEntry(
         )
         {
             HasMetrics = written.HasSampleMetrics,
+            HardwareClass = written.Manifest.HardwareClass,
+            Arithmetic = written.Manifest.Arithmetic ?? 1,
+            IsInexact = written.Manifest.Inexact == true,
             LeftOut = written.Evaluation is { LeftOut.Count: > 0 } figures ? Describe(figures.LeftOut) : null,
         };
 

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Cluster.Trials;
@@ -59,7 +60,7 @@ internal static class DatasetFile
         }
         finally
         {
-            File.Delete(temporary);
+            Deletion.Delete(new WorkingFile(temporary));
         }
     }
 }

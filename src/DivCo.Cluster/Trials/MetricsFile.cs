@@ -123,7 +123,7 @@ internal sealed class MetricsFile(string path)
             Close();
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);
             var next = path + ".next";
-            File.Delete(next);
+            Deletion.Delete(new WorkingFile(next));
             if (File.Exists(path))
             {
                 File.Copy(path, next);
@@ -197,7 +197,7 @@ internal sealed class MetricsFile(string path)
         File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
 
     /// <summary>Returns the complete lines of a file, last line first, each with its position.</summary>
-    private static IEnumerable<(long Begin, byte[] Bytes)> ReadLinesBackwards(SafeFileHandle file)
+    internal static IEnumerable<(long Begin, byte[] Bytes)> ReadLinesBackwards(SafeFileHandle file)
     {
         byte[] rest = []; // the end of a line that begins in an earlier block, with its line feed
         for (var at = RandomAccess.GetLength(file); at > 0; )

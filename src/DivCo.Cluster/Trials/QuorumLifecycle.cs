@@ -31,6 +31,10 @@ internal static class QuorumLifecycle
         return state.Phase switch
         {
             QuorumPhase.Idle => Begin(QuorumCause.First, state, view, "prepares its workers"),
+            // A worker that has halted for this epoch and then served another trial ignores a second Halt of the same epoch.
+            QuorumPhase.Halting
+                when view.Leased.Any(device => view.FindReport(device, state.Epoch)?.Phase == QuorumMemberPhase.Idle) =>
+                Begin(QuorumCause.Lost, state, view, state.Reason, state.LeftOut),
             QuorumPhase.Halting => QuorumFormation.Next(state, view, wanted, timeouts),
             QuorumPhase.Syncing => Sync(state, view, timeouts),
             QuorumPhase.Running => Run(state, view, wanted, timeouts),
@@ -74,6 +78,18 @@ internal static class QuorumLifecycle
         var reports = state
             .Members.Select(member => (Member: member, Report: view.FindReport(member, state.Epoch)))
             .ToList();
+        if (
+            reports.Any(entry =>
+                entry.Report?.Phase
+                    is QuorumMemberPhase.Running
+                        or QuorumMemberPhase.Completed
+                        or QuorumMemberPhase.Stopped
+            )
+        )
+        {
+            return Begin(QuorumCause.Superseded, state, view, "the workers are ahead of the trial's record");
+        }
+
         var waiting = reports
             .Where(entry => entry.Report?.Phase != QuorumMemberPhase.Ready)
             .Select(entry => entry.Member)

@@ -357,13 +357,11 @@ internal sealed record Reusable(
 );
 
 /// <summary>Results of an earlier trial that were copied to the folder of the trial that reuses them.</summary>
-/// <param name="Epoch">Quorum epoch in the names of the copied checkpoints.</param>
 /// <param name="Checkpoints">The checkpoints, ordered by step, including those of which only the metrics are left.</param>
 /// <param name="Start">The state from which the new trial continues, if it isn't one of the new trial's own checkpoints. Otherwise null.</param>
 /// <param name="Reports">The lines of metrics.jsonl.</param>
 internal sealed record ReusedResults(
     Reusable Found,
-    uint Epoch,
     IReadOnlyList<CheckpointEntry> Checkpoints,
     CheckpointEntry? Start,
     IReadOnlyList<MetricsLine> Reports

@@ -1,147 +1,186 @@
+using DivCo.Cluster.Devices;
+using DivCo.Protocol.Rules;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// Checkpoints that were already in a trial's folder when the trial's record was created. The same trial wrote
-/// them earlier, but its earlier record was lost or belongs to another cluster. Weights depend only on the
-/// trial's settings and the step, so the trial can use these checkpoints, no matter which workers wrote them.
+/// The checkpoint from which a trial continues if no worker has a newer state, or the reason why the trial can't continue. The trial's
+/// folder decides this, because its record may be missing or old. The functions are pure; <see cref="CheckpointScan"/> reads the folder.
 /// </summary>
-/// <param name="HighestEpoch">
-/// Highest quorum epoch in the names of the checkpoints, including damaged ones and those of other
-/// trials. 0 if there are none. The epoch increases whenever a trial forms a new quorum (set of workers).
-/// </param>
-/// <param name="Whole">Intact checkpoints that match the trial's hash.</param>
-internal sealed record FoundCheckpoints(uint HighestEpoch, IReadOnlyList<CheckpointEntry> Whole)
+/// <param name="Checkpoint">Null if the trial starts at step 0.</param>
+internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
 {
-    public static FoundCheckpoints Find(CheckpointFolder folder, string trialHash) =>
-        new(FindHighestEpoch(folder), [.. folder.FindIntact(trialHash).Select(CheckpointEntry.From)]);
+    private const string StartOver = "to train it again from step 0 and set its checkpoints aside, use --fresh";
 
-    public static uint FindHighestEpoch(CheckpointFolder folder) =>
-        folder
-            .ListNames()
-            .Select(name => CheckpointName.TryParse(name, out _, out var epoch) ? epoch : 0)
-            .DefaultIfEmpty(0u)
-            .Max();
+    /// <summary>The hardware class that the trial's devices must have. Null if any class will do.</summary>
+    public string? HardwareClass { get; private init; }
+
+    /// <summary>Why the trial has to wait, as shown to users. Null if it can continue.</summary>
+    public string? Problem { get; private init; }
+
+    /// <summary>The decision that a user has to make to end the <see cref="Problem"/>.</summary>
+    public TrialConflict Conflict { get; private init; }
+
+    /// <summary>Returns true if the trial may soon choose the state from which it trains, and so has to read its folder.</summary>
+    public static bool IsNeeded(TrialState state) =>
+        state
+            is { Phase: TrialPhase.Queued }
+                or { Phase: TrialPhase.Running, Quorum.Phase: QuorumPhase.Idle or QuorumPhase.Halting };
 
     /// <summary>
-    /// Returns one checkpoint for each step, oldest first. Leaves out a checkpoint if its quorum epoch is higher than that of a later step.
+    /// Brings a trial's record up to date with its folder. Adds the checkpoints that are newer than all known
+    /// ones, and raises the quorum epoch above every epoch on disk. Returns the same object if nothing is new.
     /// </summary>
-    public IReadOnlyList<CheckpointEntry> ToLedger()
+    public static TrialState Adopt(TrialState state, FoundCheckpoints found, DateTimeOffset now)
     {
-        List<CheckpointEntry> line = [];
-        foreach (var entry in Whole.OrderByDescending(entry => entry.Step).ThenByDescending(entry => entry.Epoch))
-        {
-            if (line.Count == 0 || (entry.Step < line[^1].Step && entry.Epoch <= line[^1].Epoch))
+        var known = state.GetKnownCheckpoints();
+        var news = CheckpointEntry
+            .ToHistory(found.Intact)
+            .Where(entry => !entry.IsBorrowed && entry.Step <= state.Order!.Trial.Steps && !entry.IsStale(known))
+            .ToList();
+        state = news.Aggregate(state, TrialLifecycle.AddProposal);
+
+        // While workers halt, the epoch is already that of the next quorum. Otherwise, it's that of the last one.
+        var isHalting = state is { Phase: TrialPhase.Running, Quorum.Phase: QuorumPhase.Halting };
+        var epoch = found.HighestEpoch + (isHalting ? 1u : 0u);
+        return epoch > state.Quorum.Epoch
+            ? state with
             {
-                line.Add(entry);
+                Quorum = state.Quorum with { Epoch = epoch, Since = now },
             }
+            : state;
+    }
+
+    /// <summary>Chooses the intact checkpoint with the highest epoch and step that isn't beyond the trial's last step.</summary>
+    public static ResumePoint Choose(TrialState state, FoundCheckpoints found)
+    {
+        var order = state.Order!;
+        if (found.Unusable.FirstOrDefault(one => one.Fault == CheckpointFault.Storage) is { } unreadable)
+        {
+            return Wait(TrialConflict.None, $"{unreadable.Name} {unreadable.Reason}; continues when possible");
         }
 
-        line.Reverse();
-        return line;
+        var newest = found
+            .Intact.Where(entry => entry.Step <= order.Trial.Steps)
+            .MaxBy(entry => (entry.Epoch, entry.Step));
+        if (newest is null or { IsBorrowed: true } && FindLostWork(state, found) is { } lost)
+        {
+            return Wait(TrialConflict.Unusable, $"{lost}; {StartOver}");
+        }
+
+        if (newest is null)
+        {
+            return order.Origin is { } origin
+                ? Wait(
+                    TrialConflict.NoOrigin,
+                    $"{origin.Checkpoint} of trial {origin.Trial}, from which this trial starts, is gone or damaged; "
+                        + $"stop this trial and add another: divco add SWEEP --from {origin.Trial}"
+                )
+                : new ResumePoint(Checkpoint: null);
+        }
+
+        // A trial that starts from another one's checkpoint can't go further back, so --fresh can only mean that checkpoint.
+        if (newest.IsBorrowed && state.FirstEpoch > 0)
+        {
+            return new ResumePoint(newest);
+        }
+
+        return order.Inexact || newest.Arithmetic == CheckpointManifest.CurrentArithmetic
+            ? new ResumePoint(newest) { HardwareClass = newest.HardwareClass }
+            : WaitUnlessInexact(
+                $"{newest.Name} was trained by a release with other arithmetic (version {newest.Arithmetic}, now {CheckpointManifest.CurrentArithmetic})"
+            );
     }
+
+    /// <summary>Checks that the trial can continue exactly on the hardware class that it has, or that the pool offers instead of its own.</summary>
+    /// <param name="offered">Null if the trial has no devices, and only waits for its turn.</param>
+    public ResumePoint On(string? offered, TrialOrder order) =>
+        HardwareClass is null || offered is null || offered == HardwareClass || order.Inexact
+            ? this
+            : WaitUnlessInexact(
+                $"{Checkpoint!.Name} was trained on another hardware class ({Subtract(HardwareClass, offered)}) "
+                    + $"than the available devices have ({Subtract(offered, HardwareClass)})"
+            );
+
+    /// <summary>Returns the trial's request for devices.</summary>
+    public WaitingTrial CreateRequest(string trialId, TrialState state) =>
+        new(trialId, state.Order!.Size.Min, state.Order.Resources.Priority)
+        {
+            Max = state.Order.Size.Max,
+            MaxConcurrent = state.Order.AtOnce,
+            WasInterrupted = state.WasInterrupted,
+            IsExclusive = state.Crashes.IsLastTry,
+            HardwareClass = HardwareClass,
+            AcceptsOtherClass = state.Order.Inexact,
+        };
+
+    /// <summary>Returns the view of a queued trial, given the pool's answer to its request.</summary>
+    public TrialView CreateView(TrialState state, LeaseDecision answer, DateTimeOffset now)
+    {
+        var order = state.Order!;
+        if (On(answer.Lease?.Devices[0].HardwareClass ?? answer.OtherClass, order) is { Problem: not null } blocked)
+        {
+            return TrialView.Blocked(blocked, now);
+        }
+
+        var isAlone =
+            answer.Lease is { Devices.Count: 1 } && order.Size.Max == 1 && state.Quorum.Phase == QuorumPhase.Idle;
+        return new TrialView(answer.Lease, answer.Reason, null, now)
+        {
+            HasProblem = answer.HasProblem,
+            Alone = isAlone ? ToSource(order) : null,
+        };
+    }
+
+    public QuorumSource ToSource(TrialOrder order) =>
+        Checkpoint is null
+            ? QuorumSource.Beginning
+            : QuorumSource.FromCheckpoint(Checkpoint, Tasks.UpdatesPerStep(order.Trial));
+
+    /// <summary>
+    /// Describes training that a start at step 0 would repeat, although a user might still recover it. Null if there is none.
+    /// Damaged checkpoints don't count: nothing brings them back, and the trial reaches the same weights again.
+    /// </summary>
+    private static string? FindLostWork(TrialState state, FoundCheckpoints found)
+    {
+        if (found.Unusable.FirstOrDefault(one => one.Fault == CheckpointFault.Foreign) is { } foreign)
+        {
+            return $"{foreign.Name} {foreign.Reason}";
+        }
+
+        var last = state.GetKnownCheckpoints().MaxBy(entry => (entry.Epoch, entry.Step));
+        return last is { IsBorrowed: false } && found.Unusable.Count == 0
+            ? $"the trial has trained {last.Step} steps, but its folder has none of its checkpoints; if you moved them, move them back"
+            : null;
+    }
+
+    private static ResumePoint Wait(TrialConflict conflict, string problem) =>
+        new(Checkpoint: null) { Conflict = conflict, Problem = $"waiting: {problem}" };
+
+    private static ResumePoint WaitUnlessInexact(string problem) =>
+        Wait(
+            TrialConflict.NotExact,
+            $"{problem}; to continue from it with weights that can't be reproduced bit for bit, use --inexact; {StartOver} "
+                + "(both are options of divco resume and divco run)"
+        );
+
+    /// <summary>Returns the parts of a hardware class that another one lacks.</summary>
+    private static string Subtract(string hardwareClass, string other) =>
+        string.Join("; ", hardwareClass.Split("; ").Except(other.Split("; ")).DefaultIfEmpty(hardwareClass));
 }
 
-/// <summary>Search for the newest intact checkpoint. Verifies each checkpoint only once.</summary>
-internal sealed class ResumePoint(CheckpointFolder folder)
+/// <summary>The reasons why a trial waits for a user's decision.</summary>
+public enum TrialConflict
 {
-    private readonly Dictionary<string, string?> _faults = [];
-    private readonly Dictionary<string, bool?> _exact = [];
+    None,
 
-    /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if there are none.</summary>
-    public string Warning { get; private set; } = "";
+    /// <summary>The newest checkpoint needs another hardware class or arithmetic. Both --inexact and --fresh help.</summary>
+    NotExact,
 
-    /// <param name="hardwareClass">
-    /// Hardware class on which the checkpoint must have been trained. Devices
-    /// of one class compute equal results bit for bit. Null to allow any class.
-    /// </param>
-    /// <returns>The checkpoint. Null if none is intact; the trial then starts from step 0 and reaches the same weights.</returns>
-    public async Task<CheckpointEntry?> Find(
-        IReadOnlyList<CheckpointEntry> newestFirst,
-        string trialHash,
-        string? hardwareClass
-    )
-    {
-        foreach (var entry in newestFirst)
-        {
-            var key = $"{entry.ManifestSha256} {hardwareClass}";
-            if (!_faults.TryGetValue(key, out var fault))
-            {
-                fault = await Task.Run(() => FaultOf(entry, trialHash, hardwareClass));
-                _faults[key] = fault;
-            }
+    /// <summary>The checkpoints are gone, or this trial can't read them. Only --fresh helps.</summary>
+    Unusable,
 
-            if (fault is null)
-            {
-                return entry;
-            }
-
-            var warning = $"; {entry.Name} is not used: {fault}";
-            Warning = Warning.Contains(warning, StringComparison.Ordinal) ? Warning : Warning + warning;
-        }
-
-        return null;
-    }
-
-    /// <summary>
-    /// Returns a message if a release with different arithmetic wrote the newest checkpoint. Starting over would lose the work, and
-    /// resuming would give weights that can't be reproduced. So the trial waits until a user has decided. Null if the trial can resume.
-    /// </summary>
-    public async Task<string?> FindConflict(IReadOnlyList<CheckpointEntry> newestFirst, string trialHash, bool inexact)
-    {
-        if (inexact || newestFirst.Count == 0)
-        {
-            return null;
-        }
-
-        foreach (var entry in newestFirst)
-        {
-            if (!_exact.TryGetValue(entry.ManifestSha256, out var exact))
-            {
-                exact = await Task.Run(() => IsExact(entry, trialHash));
-                _exact[entry.ManifestSha256] = exact;
-            }
-
-            if (exact is { } known)
-            {
-                return known
-                    ? null
-                    : $"waiting: {entry.Name} was trained by an earlier release with different arithmetic; "
-                        + "to resume from it anyway, run divco resume --inexact; to start over, submit the sweep under another id";
-            }
-        }
-
-        return null;
-    }
-
-    /// <summary>
-    /// Returns true if the checkpoint was computed with the same arithmetic that this release uses. Null if the checkpoint can't be used at all.
-    /// </summary>
-    private bool? IsExact(CheckpointEntry entry, string trialHash)
-    {
-        try
-        {
-            return folder.ReadManifest(entry.Name, trialHash).HasCurrentArithmetic;
-        }
-        catch (CheckpointException)
-        {
-            return null;
-        }
-    }
-
-    private string? FaultOf(CheckpointEntry entry, string trialHash, string? hardwareClass)
-    {
-        try
-        {
-            var manifest = folder.Verify(entry.Name, trialHash, entry.ManifestSha256);
-            return hardwareClass is null || manifest.HardwareClass == hardwareClass
-                ? null
-                : $"it was computed on {manifest.HardwareClass}, but these devices are {hardwareClass}, and only devices of one hardware class compute equal results";
-        }
-        catch (CheckpointException e)
-        {
-            return e.Message;
-        }
-    }
+    /// <summary>The other trial's checkpoint from which this one starts is gone.</summary>
+    NoOrigin,
 }

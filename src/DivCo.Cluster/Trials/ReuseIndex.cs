@@ -82,8 +82,9 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>
     /// Copies the results of an earlier trial to the folder of the trial that reuses them. Returns null if the results are gone or can't be written.
     /// </summary>
-    public ReusedResults? CopyResults(TrialId id, TrialOrder order, uint epoch, Reusable found)
+    public ReusedResults? CopyResults(TrialId id, TrialOrder order, Reusable found)
     {
+        const uint epoch = 0; // marks the copies as borrowed, so that the trial doesn't take them for its own work after a crash
         var (from, to) = (options.GetTrialFolders(found.From), options.GetTrialFolders(id));
         var (theirs, own) = (new CheckpointFolder(from.Checkpoints, time), new CheckpointFolder(to.Checkpoints, time));
         var facts = new CheckpointFacts(
@@ -107,7 +108,6 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             CopyPictures(order.Trial, from.Samples, to.Samples, found.Step);
             return new ReusedResults(
                 found,
-                epoch,
                 [
                     .. taken
                         .Take(found.Checkpoints.Count)
@@ -121,30 +121,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         catch (Exception e) when (e is CheckpointException or IOException or UnauthorizedAccessException)
         {
             log.LogWarning("{Trial} can't take the results of {Earlier}: {Message}", id, found.From, e.Message);
-            foreach (var entry in taken)
-            {
-                own.Delete(entry.Name);
-            }
-
             return null;
-        }
-    }
-
-    /// <summary>Deletes the checkpoints that <see cref="CopyResults"/> put into a trial's folder.</summary>
-    public void Delete(TrialId id, ReusedResults results)
-    {
-        var own = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
-        var copied = results.Checkpoints.Where(entry => !entry.HasOnlyMetrics);
-        foreach (var entry in results.Start is { } start ? copied.Append(start) : copied)
-        {
-            try
-            {
-                own.Delete(entry.Name);
-            }
-            catch (CheckpointException e)
-            {
-                log.LogWarning("{Message}", e.Message);
-            }
         }
     }
 
@@ -205,7 +182,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         {
             if (!Directory.Exists(folder.Root))
             {
-                File.Delete(file); // the sweep was deleted
+                Deletion.Delete(new WorkingFile(file)); // the sweep was deleted
                 return null;
             }
 

@@ -56,7 +56,7 @@ internal sealed class ReuseSearch(
         _run = (state.Order!.TrialHash, state.Order.Run);
         if (_searchedRun != _run)
         {
-            if (!await Discard())
+            if (!(await WaitForSearch()).HasEnded)
             {
                 return (false, null);
             }
@@ -82,22 +82,6 @@ internal sealed class ReuseSearch(
         }
 
         return (hasEnded, results);
-    }
-
-    /// <summary>
-    /// Deletes the checkpoints that the search of an earlier run copied to the trial's folder. The sweep
-    /// may have deleted some of them when it stopped that run, so the others can't be used either.
-    /// </summary>
-    /// <returns>False if the search of the earlier run hasn't ended yet.</returns>
-    private async Task<bool> Discard()
-    {
-        var (hasEnded, results) = await WaitForSearch();
-        if (results is not null)
-        {
-            await Task.Run(() => reuseIndex.Delete(id, results));
-        }
-
-        return hasEnded;
     }
 
     private async Task<(bool HasEnded, ReusedResults? Results)> WaitForSearch()
@@ -165,9 +149,7 @@ internal sealed class ReuseSearch(
             .OrderByDescending(decision => decision.Rank);
         foreach (var (reusable, remark) in bestFirst)
         {
-            var results = reusable is null
-                ? null
-                : await Task.Run(() => reuseIndex.CopyResults(id, order, state.Quorum.Epoch + 1, reusable));
+            var results = reusable is null ? null : await Task.Run(() => reuseIndex.CopyResults(id, order, reusable));
             if (reusable is null || results is not null)
             {
                 Remark = remark;

@@ -32,6 +32,9 @@ internal sealed class TrainingSession : IDisposable
     /// <summary>The trial that owns the device. Null if the device is free.</summary>
     private IDeviceTrial? _trial;
 
+    /// <summary>Timestamp of the last call from the trial that owns the device.</summary>
+    private long _contactedAt;
+
     /// <summary>Completes when the device is free, and its last state is saved if that was necessary.</summary>
     private TaskCompletionSource _free = CreateCompletedSource();
 
@@ -78,6 +81,7 @@ internal sealed class TrainingSession : IDisposable
                 return null;
             }
 
+            _contactedAt = Stopwatch.GetTimestamp();
             if (command is not null)
             {
                 var step = _participant.Handle(command);
@@ -178,7 +182,13 @@ internal sealed class TrainingSession : IDisposable
             }
 
             // The device still has another trial. The new trial can't use the old one's state.
-            if (present.Ticket.LeaseToken >= ticket.LeaseToken)
+            if (
+                !WorkerTicket.MustYield(
+                    present.Ticket.LeaseToken,
+                    ticket.LeaseToken,
+                    Stopwatch.GetElapsedTime(_contactedAt)
+                )
+            )
             {
                 return false;
             }

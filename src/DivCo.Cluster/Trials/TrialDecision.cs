@@ -12,6 +12,8 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <summary>True if the trial has no devices because of a problem, which <see cref="Pool"/> names.</summary>
     public bool HasProblem { get; init; }
 
+    public TrialConflict Conflict { get; init; }
+
     /// <summary>
     /// The training state from which a new run on a single device starts. Null if the trial
     /// has several devices, or must first find out which worker has the newest state.
@@ -23,6 +25,10 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
 
     /// <summary>Results of an earlier trial that has the same weights. Null if there are none.</summary>
     public ReusedResults? Reused { get; init; }
+
+    /// <summary>Returns the view of a trial that must not have devices, because it can't continue from its checkpoints.</summary>
+    public static TrialView Blocked(ResumePoint resume, DateTimeOffset now) =>
+        new(null, resume.Problem!, null, now) { HasProblem = true, Conflict = resume.Conflict };
 }
 
 /// <summary>
@@ -65,6 +71,8 @@ internal sealed record TrialDecision(TrialState State, string Reason)
 
     /// <summary>True if the trial waits because of a problem, which <see cref="Reason"/> names.</summary>
     public bool HasProblem { get; init; }
+
+    public TrialConflict Conflict { get; init; }
 }
 
 /// <summary>The status of a trial, as shown to users.</summary>
@@ -74,6 +82,8 @@ internal sealed record TrialStatus(string Reason, string Waiting)
 {
     /// <summary>True if <see cref="Waiting"/> names a problem, such as a full disk. False if the trial only waits for its turn.</summary>
     public bool HasProblem { get; init; }
+
+    public TrialConflict Conflict { get; init; }
 
     /// <summary>
     /// Returns the problem that pauses the training. Null if there is none. An unreachable
@@ -112,9 +122,11 @@ internal sealed record TrialStatus(string Reason, string Waiting)
         var reason = last is null or { Reason: "" } ? state.Reason : last.Reason;
         var redis = writeObstacle is null ? "" : "; can't save its decisions, because Redis doesn't answer";
         var isWaiting = last is { IsWaiting: true } || state.Phase == TrialPhase.Queued;
-        return new(reason + redis + checkpointWarning, isWaiting ? reason : "")
+        var warning = last?.Conflict == TrialConflict.Unusable ? "" : checkpointWarning; // the reason has it
+        return new(reason + redis + warning, isWaiting ? reason : "")
         {
             HasProblem = isWaiting && (writeObstacle is not null || last is { HasProblem: true }),
+            Conflict = last?.Conflict ?? TrialConflict.None,
         };
     }
 }

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;
@@ -12,85 +12,74 @@ namespace DivCo.Cluster.Trials;
 /// <param name="earlier">Finds results of earlier trials. Null on simulated devices.</param>
 internal sealed class TrialEnvironment(
     TrialId id,
-    Func<TrialId, CheckpointFolder> folderOf,
+    Func<TrialId, TrialFolders> foldersOf,
     ReuseSearch? earlier,
     IGrainFactory grains,
     ActiveSilos silos,
     TimeProvider time
 )
 {
-    private readonly CheckpointFolder _checkpoints = folderOf(id);
     private readonly WorkerRoster _workers = new(grains, silos, time);
-    private readonly ResumePoint _resume = new(folderOf(id));
+    private readonly CheckpointScan _scan = new(foldersOf(id), time);
     private readonly string _trial = id.ToString();
     private Dictionary<string, ReceivedReport> _reports = [];
     private LeaseExtension? _extension;
     private Lease? _seen;
 
     /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if all are used.</summary>
-    public string CheckpointWarning => _resume.Warning;
+    public string CheckpointWarning => _scan.Warning;
 
     private IDevicePoolGrain Pool => grains.GetGrain<IDevicePoolGrain>(0);
 
-    /// <summary>Finds the checkpoints that are already in the trial's folder when the trial's record is created.</summary>
-    public Task<FoundCheckpoints> FindCheckpoints(string trialHash) =>
-        Task.Run(() => FoundCheckpoints.Find(_checkpoints, trialHash));
+    /// <summary>Reads the trial's checkpoints. If it has none and starts from another trial's checkpoint, copies that one first.</summary>
+    public Task<FoundCheckpoints> ReadFolder(TrialState state) =>
+        Task.Run(() =>
+        {
+            var found = _scan.Read(state);
+            return
+                found.Intact.Count == 0
+                && state.Order is { Stop: false, Origin: { } origin }
+                && TryCopy(origin, state.Order)
+                ? _scan.Read(state)
+                : found;
+        });
 
     /// <summary>
     /// Makes the next <see cref="Observe"/> poll the pool and the workers again. Otherwise, several decisions in a row share one poll.
     /// </summary>
     public void Refresh() => (_extension, _seen) = (null, null);
 
-    public async Task<TrialView> Observe(TrialState state)
+    /// <param name="found">The content of the trial's folder. Null unless <see cref="ResumePoint.IsNeeded"/>.</param>
+    public async Task<TrialView> Observe(TrialState state, FoundCheckpoints? found)
     {
-        var (size, now) = (state.Order!.Size, time.GetUtcNow());
+        var (order, now) = (state.Order!, time.GetUtcNow());
+        if (state.Phase.HasEnded() || (state.Phase == TrialPhase.Queued && order.Stop))
+        {
+            return new TrialView(state.Lease, "", null, now);
+        }
+
         if (await FindEarlier(state, device: null) is { } same)
         {
             return same;
         }
 
-        var isFormed = state is { Phase: TrialPhase.Running, Quorum.Phase: not QuorumPhase.Halting };
-        if (
-            !isFormed
-            && state is { Order.Stop: false }
-            && !state.Phase.HasEnded()
-            && await FindConflict(state) is { } conflict
-        )
+        var resume = found is null
+            ? null
+            : ResumePoint.Choose(state, found).On(state.Lease?.Devices[0].HardwareClass, order);
+        if (resume is { Problem: not null })
         {
-            return new TrialView(null, conflict, null, now) { HasProblem = true };
+            return TrialView.Blocked(resume, now);
         }
 
-        if (state is { Phase: TrialPhase.Queued, Order.Stop: false })
+        if (state.Phase == TrialPhase.Queued)
         {
-            var decision = await Pool.Acquire(
-                _trial,
-                size.Min,
-                size.Max,
-                state.Order.Resources.Priority,
-                state.Order.AtOnce,
-                state.WasInterrupted,
-                state.Crashes.IsLastTry
-            );
-            if (decision.Lease is { } granted && await FindEarlier(state, granted.Devices[0]) is { } shorter)
-            {
-                return shorter;
-            }
-
-            var isAlone =
-                decision.Lease is { Devices.Count: 1 } && size.Max == 1 && state.Quorum.Phase == QuorumPhase.Idle;
-            return new TrialView(decision.Lease, decision.Reason, null, now)
-            {
-                HasProblem = decision.HasProblem,
-                Alone = isAlone ? await FindDurableSource(state, decision.Lease!) : null,
-            };
+            var decision = await Pool.Acquire(resume!.CreateRequest(_trial, state));
+            return decision.Lease is { } granted && await FindEarlier(state, granted.Devices[0]) is { } shorter
+                ? shorter
+                : resume.CreateView(state, decision, now);
         }
 
-        if (state.Phase != TrialPhase.Running)
-        {
-            return new TrialView(state.Lease, "", null, now);
-        }
-
-        _extension ??= await Pool.Extend(_trial, state.Lease!.Token, size.Max, state.Crashes.IsLastTry);
+        _extension ??= await Pool.Extend(_trial, state.Lease!.Token, order.Size.Max, state.Crashes.IsLastTry);
         if (_extension is not { Yield: false, Lease: { } lease })
         {
             return new TrialView(null, _extension.Reason, null, now);
@@ -107,7 +96,7 @@ internal sealed class TrialEnvironment(
             _seen = state.Lease;
         }
 
-        return new TrialView(lease, _extension.Reason, await BuildQuorumView(state, _extension), now)
+        return new TrialView(lease, _extension.Reason, BuildQuorumView(state, _extension, resume), now)
         {
             MakeRoomFor = _extension.MakeRoomFor,
         };
@@ -155,78 +144,41 @@ internal sealed class TrialEnvironment(
             && await _workers.SendCommands(_trial, decision.State, decision.Commands, _reports);
     }
 
-    /// <summary>Copies the other trial's checkpoint from which this trial starts.</summary>
-    private CheckpointEntry CopyOrigin(TrialOrder order, TrialOrigin origin) =>
-        CheckpointEntry.From(
-            _checkpoints.CopyFrom(
-                folderOf(new TrialId(id.Sweep, origin.Trial)),
+    /// <summary>Copies the other trial's checkpoint from which this trial starts. Returns false if that one is gone or damaged.</summary>
+    private bool TryCopy(TrialOrigin origin, TrialOrder order)
+    {
+        var facts = new CheckpointFacts(
+            _trial,
+            order.TrialHash,
+            Epoch: 0,
+            "",
+            new Dictionary<string, double>(),
+            TrialFile.Write(order.Trial)
+        );
+        try
+        {
+            var other = new CheckpointFolder(foldersOf(new TrialId(id.Sweep, origin.Trial)).Checkpoints, time);
+            new CheckpointFolder(foldersOf(id).Checkpoints, time).CopyFrom(
+                other,
                 origin.Checkpoint,
                 origin.TrialHash,
-                new CheckpointFacts(
-                    _trial,
-                    order.TrialHash,
-                    Epoch: 0,
-                    "",
-                    new Dictionary<string, double>(),
-                    TrialFile.Write(order.Trial)
-                )
-            )
-        );
-
-    /// <summary>
-    /// Returns a message if a user has to decide how the trial continues, for example because its
-    /// newest checkpoint can't be continued exactly. Null if the trial can continue by itself.
-    /// </summary>
-    private async Task<string?> FindConflict(TrialState state)
-    {
-        var order = state.Order!;
-        return
-            order.Origin is { } origin
-            && state.Proposals.Count + order.Checkpoints.Count == 0
-            && !folderOf(new TrialId(id.Sweep, origin.Trial)).ListNames().Contains(origin.Checkpoint)
-            ? $"waiting: {origin.Checkpoint} of trial {origin.Trial}, from which this trial starts, is gone; stop this trial and add another: divco add {id.Sweep} --from {origin.Trial}"
-            : await _resume.FindConflict(ListCheckpointsNewestFirst(state), order.TrialHash, order.Inexact);
+                facts
+            );
+            return true;
+        }
+        catch (CheckpointException e)
+        {
+            return e.Fault == CheckpointFault.Storage ? throw new IOException(e.Message, e) : false;
+        }
     }
 
-    /// <summary>Lists the checkpoints that the trial can continue from, newest first.</summary>
-    private static List<CheckpointEntry> ListCheckpointsNewestFirst(TrialState state)
-    {
-        List<CheckpointEntry> own =
-        [
-            .. state.Proposals.Reverse().Where(entry => !entry.HasOnlyMetrics),
-            .. state.Order!.Checkpoints,
-        ];
-        return TrialLifecycle.IsAtStart(state) ? [state.Start!, .. own] : own;
-    }
-
-    private async Task<QuorumView> BuildQuorumView(TrialState state, LeaseExtension extension)
+    private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)
     {
         var lease = state.Lease!;
         var lost = extension
             .Lost.Concat(lease.Devices.Where(device => !silos.Contains(device.Silo)).Select(device => device.Id))
             .ToHashSet();
-
-        // Look for an intact checkpoint only while members are chosen. At other times, none is needed.
-        var durable =
-            state.Quorum.Phase == QuorumPhase.Halting ? await FindDurableSource(state, lease) : QuorumSource.Beginning;
+        var durable = resume?.ToSource(state.Order!) ?? QuorumSource.Beginning; // only used while members are chosen
         return new QuorumView(lease.Devices, lost, _reports, durable, state.Order!.Stop, time.GetUtcNow());
-    }
-
-    /// <summary>
-    /// Returns the training state to use if no worker is left. That's the newest intact checkpoint. Without
-    /// one, it's the other trial's checkpoint from which this trial started, or else the untrained state.
-    /// </summary>
-    private async Task<QuorumSource> FindDurableSource(TrialState state, Lease lease)
-    {
-        var order = state.Order!;
-        var checkpoint = await _resume.Find(
-            ListCheckpointsNewestFirst(state),
-            order.TrialHash,
-            order.Inexact ? null : lease.Devices[0].HardwareClass
-        );
-        checkpoint ??= order.Origin is { } origin ? await Task.Run(() => CopyOrigin(order, origin)) : null;
-        return checkpoint is null
-            ? QuorumSource.Beginning
-            : QuorumSource.FromCheckpoint(checkpoint, Tasks.UpdatesPerStep(order.Trial));
     }
 }

@@ -2,7 +2,6 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Protocol.Rules;
-using DivCo.Training.Checkpoints;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
 
 namespace DivCo.Cluster.Trials;
@@ -59,14 +58,7 @@ internal sealed class TrialGrain(
         _id = TrialId.Parse(this.GetPrimaryKeyString());
         _metrics = await TrialMetrics.Open(_id, options.GetTrialFolders(_id).Metrics, time);
         _reuseSearch = _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log);
-        _environment = new TrialEnvironment(
-            _id,
-            trial => new CheckpointFolder(options.GetTrialFolders(trial).Checkpoints, time),
-            _reuseSearch,
-            GrainFactory,
-            silos,
-            time
-        );
+        _environment = new TrialEnvironment(_id, options.GetTrialFolders, _reuseSearch, GrainFactory, silos, time);
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes();
         log.LogInformation("{Trial} is led by this silo", _id);
@@ -87,14 +79,12 @@ internal sealed class TrialGrain(
     public async Task<TrialReport> Advance(TrialOrder order)
     {
         var before = State.Order;
-        await Write(
-            TrialLifecycle.ApplyOrder(
-                State,
-                order,
-                TrialLifecycle.IsOfThisRecord(State, order) ? null : await _environment.FindCheckpoints(order.TrialHash)
-            )
-        );
-        if (before?.Run != State.Order!.Run || (before.Stop != order.Stop && !State.Phase.HasEnded()))
+        await Write(TrialLifecycle.ApplyOrder(State, order));
+        if (
+            before?.Run != State.Order!.Run
+            || before.TrialHash != State.Order.TrialHash
+            || (before.Stop != order.Stop && !State.Phase.HasEnded())
+        )
         {
             StartTimer();
             await RunTurn();
@@ -177,7 +167,8 @@ internal sealed class TrialGrain(
         _environment.Refresh();
         for (var (round, shouldContinue) = (0, true); shouldContinue && round < MaxRounds; round++)
         {
-            var (state, view) = (State, await _environment.Observe(State));
+            var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
+            var (state, view) = (State, await _environment.Observe(State, found));
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
             UpdateStatus(decision, _writeObstacle);
             if (view.Reused is { } reused)
@@ -216,6 +207,21 @@ internal sealed class TrialGrain(
         {
             GrainFactory.GetGrain<ISweepReports>(_id.Sweep).Notify(_id.Index).Ignore();
         }
+    }
+
+    /// <summary>Reads the trial's folder, and adds the checkpoints that the record lacks, as if a worker had reported them.</summary>
+    private async Task<FoundCheckpoints> ReadFolder()
+    {
+        var found = await _environment.ReadFolder(State);
+        var next = ResumePoint.Adopt(State, found, time.GetUtcNow());
+        foreach (var checkpoint in next.Proposals.Except(State.Proposals))
+        {
+            log.LogInformation("{Trial}: found {Name} in its folder", _id, checkpoint.Name);
+            await _metrics.Add(checkpoint.Epoch, checkpoint);
+        }
+
+        await Write(next);
+        return found;
     }
 
     private void RecordProgress(TrialDecision decision, TrialView view)
@@ -290,13 +296,13 @@ internal sealed class TrialGrain(
         if (before.Order is null && next.Order is { } first)
         {
             // If the trial's record was lost, its sweep may still know the times.
-            // Otherwise, existing checkpoints show that the trial has trained before.
+            // Otherwise, existing reports show that the trial has trained before.
             _times = first.Times is { } known
                 ? known with
                 {
                     Until = time.GetUtcNow(),
                 }
-                : TrialTimes.Begin(time.GetUtcNow(), hasTrained: next.Proposals.Count > 0);
+                : TrialTimes.Begin(time.GetUtcNow(), hasTrained: _metrics.Step > 0);
         }
 
         next = next with { Remark = next.Remark ?? before.Remark ?? _reuseSearch?.Remark };

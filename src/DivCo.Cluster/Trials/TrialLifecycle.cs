@@ -1,4 +1,5 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
 
 namespace DivCo.Cluster.Trials;
 
@@ -32,40 +33,28 @@ internal static class TrialLifecycle
     }
 
     /// <summary>
-    /// Returns true if the instructions belong to the trial's current record. If they don't, the record of the
-    /// sweep or of the trial was lost and created again, and the trial starts from the checkpoints on disk.
-    /// </summary>
-    public static bool IsOfThisRecord(TrialState state, TrialOrder order) =>
-        state.Order is { } known && known.SubmittedAt == order.SubmittedAt;
-
-    /// <summary>
     /// Applies the coordinator's instructions: a new run, a stop, or a changed
     /// list of checkpoints. Returns the same state object if nothing has changed.
     /// </summary>
-    /// <param name="found">Checkpoints on disk, if the trial gets a new record. Null if it keeps its record.</param>
-    public static TrialState ApplyOrder(TrialState state, TrialOrder order, FoundCheckpoints? found = null)
+    public static TrialState ApplyOrder(TrialState state, TrialOrder order)
     {
-        if (found is not null)
+        if (order.Run < state.Order?.Run)
         {
-            var last = Math.Max(state.Quorum.Epoch, found.HighestEpoch);
-            state = new TrialState
-            {
-                Proposals = found.ToLedger(),
-                FirstEpoch = last + 1,
-                Quorum = new QuorumState { Epoch = last },
-            };
+            return state;
         }
+
+        var firstEpoch = Math.Max(state.FirstEpoch, order.FirstEpoch);
 
         // The quorum epoch keeps increasing over all runs, even after a record was lost. So workers and trial can recognize outdated messages.
         var epoch = Math.Max(
             state.Quorum.Epoch,
-            order.Checkpoints.Select(checkpoint => checkpoint.Epoch).DefaultIfEmpty(0u).Max()
+            order.Checkpoints.Select(checkpoint => checkpoint.Epoch).Append(order.FirstEpoch).Max()
         );
         var ofThisTrial = state.Order is null || state.Order.TrialHash == order.TrialHash;
         List<CheckpointEntry> proposals = ofThisTrial
             ? [.. state.Proposals.Where(proposal => !proposal.IsStale(order.Checkpoints))]
             : [];
-        if (state.Order is null || order.Run > state.Order.Run)
+        if (state.Order is null || order.Run > state.Order.Run || !ofThisTrial)
         {
             // Only a new run starts with a new state. Repeated instructions for the same run must not restart a trial that has ended.
             return new TrialState
@@ -75,13 +64,15 @@ internal static class TrialLifecycle
                 Proposals = proposals,
                 Reason = "requests devices",
                 Trace = order.Trace,
-                FirstEpoch = state.FirstEpoch,
+                FirstEpoch = firstEpoch,
             };
         }
 
         var isKnown =
             order.Stop == state.Order.Stop
             && order.Inexact == state.Order.Inexact
+            && order.MayStartOver == state.Order.MayStartOver
+            && firstEpoch == state.FirstEpoch
             && order.Resources.Priority == state.Order.Resources.Priority
             && (state.Phase != TrialPhase.Queued || order.Resources.Equals(state.Order.Resources))
             && order.AtOnce == state.Order.AtOnce
@@ -89,13 +80,14 @@ internal static class TrialLifecycle
                 .Checkpoints.Select(checkpoint => checkpoint.Name)
                 .SequenceEqual(state.Order.Checkpoints.Select(checkpoint => checkpoint.Name))
             && proposals.Count == state.Proposals.Count;
-        return order.Run < state.Order.Run || isKnown
+        return isKnown
             ? state
             : state with
             {
                 Order = order,
                 Quorum = state.Quorum with { Epoch = epoch },
                 Proposals = proposals,
+                FirstEpoch = firstEpoch,
             };
     }
 
@@ -129,6 +121,7 @@ internal static class TrialLifecycle
     /// <summary>Returns true if the trial hasn't started yet and may reuse the results of an earlier one instead of training.</summary>
     public static bool MayReuseResults(TrialState state) =>
         state is { Phase: TrialPhase.Queued, StartedAt: null, Reused: null, Order: { Stop: false, Fresh: false } order }
+        && state.FirstEpoch == 0
         && state.Proposals.Count + order.Checkpoints.Count == 0;
 
     private static TrialDecision NextWhileQueued(TrialState state, TrialView view)
@@ -143,13 +136,36 @@ internal static class TrialLifecycle
             return ReuseResults(state, reused);
         }
 
+        if (state.Order!.MayStartOver && view.Conflict is TrialConflict.NotExact or TrialConflict.Unusable)
+        {
+            return new(StartOver(state), "");
+        }
+
         if (view.Lease is not { } lease)
         {
-            return new(state, view.Pool) { IsWaiting = true, HasProblem = view.HasProblem };
+            return new(state, view.Pool)
+            {
+                IsWaiting = true,
+                HasProblem = view.HasProblem,
+                Conflict = view.Conflict,
+            };
         }
 
         return view.Alone is { } source ? Begin(state, lease, source, view.Now) : new(AssignLease(state, lease), "");
     }
+
+    /// <summary>Replaces the trial's training by a new one. The next scan of its folder sets the old checkpoints aside.</summary>
+    private static TrialState StartOver(TrialState state) =>
+        state with
+        {
+            FirstEpoch = state.Quorum.Epoch + 1,
+            Quorum = new QuorumState { Epoch = state.Quorum.Epoch },
+            Proposals = [],
+            Reused = null,
+            Start = null,
+            Reason =
+                $"starts over, as --fresh asks; its results so far move to its folder {TrialFolders.NameReplaced(state.Quorum.Epoch + 1)}",
+        };
 
     private static TrialDecision NextWhileRunning(TrialState state, TrialView view, QuorumTimeouts timeouts)
     {
@@ -192,7 +208,6 @@ internal static class TrialLifecycle
                 Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
                 Proposals = reused.Checkpoints,
                 Start = reused.Start,
-                Quorum = state.Quorum with { Epoch = reused.Epoch },
             },
             ""
         )

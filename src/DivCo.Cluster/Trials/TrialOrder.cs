@@ -23,13 +23,17 @@ public sealed record TrialOrder(
     [Id(6)]
     public string? Trace { get; init; }
 
-    /// <summary>When the sweep was submitted. If the trial's record has a different time, the sweep's record was lost and created again.</summary>
+    /// <summary>The highest <see cref="TrialState.FirstEpoch"/> that the trial has reported, in case its record is lost.</summary>
     [Id(7)]
-    public DateTimeOffset SubmittedAt { get; init; }
+    public uint FirstEpoch { get; init; }
+
+    /// <summary>True to start at step 0 if the trial can't continue from its checkpoints.</summary>
+    [Id(8)]
+    public bool MayStartOver { get; init; }
 
     /// <summary>
-    /// True to let the trial resume from a checkpoint with different arithmetic, such
-    /// as one of an earlier release. The weights then can't be reproduced bit for bit.
+    /// True to let the trial continue from a checkpoint of another hardware class
+    /// or arithmetic, if it has to. The weights then can't be reproduced bit for bit.
     /// </summary>
     [Id(110)]
     public bool Inexact { get; init; }
@@ -93,9 +97,7 @@ public sealed record TrialOrigin(
 /// <summary>The report that a trial returns to the coordinator.</summary>
 /// <param name="Proposals">Saved checkpoints that the sweep hasn't recorded yet, oldest first.</param>
 /// <param name="Revision">A number that changes whenever the trial changes.</param>
-/// <param name="FirstEpoch">
-/// First quorum epoch of the trial's record. Checkpoints with a lower epoch are older than the record, and are never deleted.
-/// </param>
+/// <param name="FirstEpoch">See <see cref="TrialState.FirstEpoch"/>.</param>
 [GenerateSerializer, Immutable]
 public sealed record TrialReport(
     [property: Id(0)] int Run,
@@ -125,6 +127,9 @@ public sealed record TrialReport(
     /// <summary>True if <see cref="Waiting"/> names a problem, such as a full disk. False if the trial only waits for its turn.</summary>
     [Id(350)]
     public bool HasProblem { get; init; }
+
+    [Id(13)]
+    public TrialConflict Conflict { get; init; }
 
     /// <summary>
     /// The steps that the trial didn't train in this run, because it reused the results of an earlier trial. Null if there are none.
@@ -162,6 +167,7 @@ public sealed record TrialReport(
             EndedAt = state.EndedAt,
             Waiting = status.Waiting,
             HasProblem = status.HasProblem,
+            Conflict = status.Conflict,
             Reused = state.Reused,
             Remark = state.Remark,
             Times = times,

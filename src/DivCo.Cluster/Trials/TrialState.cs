@@ -44,10 +44,7 @@ public sealed record TrialState
     [Id(9)]
     public DateTimeOffset? EndedAt { get; init; }
 
-    /// <summary>
-    /// First quorum epoch of this record (a number that increases with each new set of workers). Checkpoints
-    /// with a lower quorum epoch are older than the record. The trial may use them, but they're never deleted.
-    /// </summary>
+    /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
     [Id(12)]
     public uint FirstEpoch { get; init; }
 
@@ -82,6 +79,17 @@ public sealed record TrialState
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
     [Id(372)]
     public string? MakesRoomFor { get; init; }
+
+    /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced. The trial's origin stays.</summary>
+    internal bool IsReplaced(uint epoch) => epoch < FirstEpoch && (epoch > 0 || Order!.Origin is null);
+
+    /// <summary>Returns the checkpoints that the records of the trial and its sweep list. The folder may have others.</summary>
+    internal List<CheckpointEntry> GetKnownCheckpoints() =>
+        [
+            .. Proposals
+                .UnionBy(Order!.Checkpoints, entry => entry.Name)
+                .Where(entry => !entry.HasOnlyMetrics && !IsReplaced(entry.Epoch)),
+        ];
 }
 
 /// <summary>

@@ -62,4 +62,12 @@ public sealed record WorkerTicket(
     /// <summary>Trace context of the span that started the trial's run. Null if it isn't traced.</summary>
     [Id(5)]
     public string? Trace { get; init; }
+
+    /// <summary>
+    /// Returns true if a device's present trial has to give it to a trial that asks. A newer lease wins. So does any
+    /// lease against an expired one, because the tokens go back if the records are restored from a backup.
+    /// </summary>
+    /// <param name="silence">Time since the present trial last contacted the device.</param>
+    internal static bool MustYield(long presentToken, long askingToken, TimeSpan silence) =>
+        askingToken > presentToken || silence > DevicePoolGrain.RenewalTimeout;
 }

@@ -23,7 +23,7 @@ public enum CheckpointFault
     /// <summary>A file is incomplete or was changed after it was written.</summary>
     Damaged,
 
-    /// <summary>The checkpoint is intact, but it isn't the requested one: its trial, step, quorum epoch or manifest differs.</summary>
+    /// <summary>The checkpoint is intact, but it isn't the requested one: its format, trial, step, quorum epoch or manifest differs.</summary>
     Foreign,
 
     /// <summary>A different checkpoint already has this name.</summary>

@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -14,6 +15,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
 {
     /// <summary>Name of the manifest in a checkpoint's folder, which lists the other files.</summary>
     public const string ManifestFile = CheckpointReader.ManifestFile;
+
+    /// <summary>Name of the file with the trial's settings in a checkpoint's folder.</summary>
+    public const string TrialFile = CheckpointReader.TrialFile;
 
     /// <summary>Returns the name of the file that contains a network exported from PyTorch, in a checkpoint's folder.</summary>
     /// <param name="sha256">SHA-256 of the network file that the trial started with.</param>
@@ -227,28 +231,13 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         return manifest;
     }
 
-    /// <summary>
-    /// Returns the intact checkpoints of a trial, sorted by step, then epoch. Verifies every byte and skips damaged checkpoints and those
-    /// of other trials.
-    /// </summary>
-    public IReadOnlyList<WrittenCheckpoint> FindIntact(string trialHash)
+    /// <summary>Finds a checkpoint and its metrics, and verifies every byte.</summary>
+    /// <inheritdoc cref="ReadManifest"/>
+    public WrittenCheckpoint FindIntact(string path, string trialHash)
     {
-        List<WrittenCheckpoint> whole = [];
-        foreach (string name in ListNames())
-        {
-            try
-            {
-                WrittenCheckpoint found = Find(name, trialHash);
-                Verify(name, trialHash, found.ManifestSha256);
-                whole.Add(found);
-            }
-            catch (CheckpointException)
-            {
-                // Skip it, but don't delete it.
-            }
-        }
-
-        return whole;
+        WrittenCheckpoint found = Find(path, trialHash);
+        Verify(path, trialHash, found.ManifestSha256);
+        return found;
     }
 
     /// <summary>
@@ -307,38 +296,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     public string? ReadTrial(string path, CheckpointManifest manifest) =>
         CheckpointReader.ReadTrial(PathOf(path), manifest);
 
-    /// <summary>
-    /// Deletes a checkpoint. Returns false if it doesn't exist. A crash during deletion never leaves a partial checkpoint under its name.
-    /// </summary>
-    /// <exception cref="ArgumentException"><paramref name="name"/> is not the name of a checkpoint.</exception>
-    /// <exception cref="CheckpointException">The file system reported an error.</exception>
-    public bool Delete(string name)
-    {
-        if (!CheckpointName.TryParse(name, out _, out _))
-        {
-            throw new ArgumentException(
-                $"\"{name}\" is not the name of a checkpoint, such as step-000200-e8",
-                nameof(name)
-            );
-        }
-
-        string path = Path.Combine(Root, name);
-        try
-        {
-            if (!Directory.Exists(path))
-            {
-                return false;
-            }
-
-            UnfinishedFolder.Delete(path);
-            return true;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be deleted: {e.Message}", e);
-        }
-    }
-
     /// <summary>Deletes unfinished checkpoints of killed processes. Keeps checkpoints that another process is still writing.</summary>
     public void RemoveUnfinished()
     {
@@ -353,7 +310,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         string path = Path.Combine(checkpoint.Path, name);
         try
         {
-            File.Delete(path + ".next"); // left by a failed attempt
+            Deletion.Delete(new WorkingFile(path + ".next")); // left by a failed attempt
             DurableFiles.Write(path + ".next", file => file.Write(results.Encode()));
             File.Move(path + ".next", path, overwrite: true);
         }

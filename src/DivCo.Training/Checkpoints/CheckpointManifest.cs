@@ -116,6 +116,7 @@ public sealed record CheckpointManifest(
 
     /// <summary>Decodes a manifest. Accepts only the exact output of <see cref="Encode()"/>.</summary>
     /// <exception cref="InvalidDataException">The manifest is invalid. The message says why.</exception>
+    /// <exception cref="NotSupportedException">A release with another format wrote the manifest.</exception>
     internal static CheckpointManifest Decode(ReadOnlySpan<byte> bytes)
     {
         CheckpointManifest manifest;
@@ -152,7 +153,7 @@ public sealed record CheckpointManifest(
 
         if (!version.TryGetInt32(out int number) || number != CurrentFormatVersion)
         {
-            throw new InvalidDataException(
+            throw new NotSupportedException(
                 $"manifest has format_version {version}; this release reads {CurrentFormatVersion}"
             );
         }

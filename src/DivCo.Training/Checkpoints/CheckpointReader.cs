@@ -154,6 +154,10 @@ internal static class CheckpointReader
         {
             throw new CheckpointException(CheckpointFault.Damaged, path, e.Message, e);
         }
+        catch (NotSupportedException e)
+        {
+            throw new CheckpointException(CheckpointFault.Foreign, path, e.Message, e);
+        }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be read: {e.Message}", e);

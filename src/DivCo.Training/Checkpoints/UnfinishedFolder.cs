@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Checkpoints;
 
 /// <summary>
@@ -7,7 +9,6 @@ namespace DivCo.Training.Checkpoints;
 internal sealed class UnfinishedFolder : IDisposable
 {
     private const string WritingPrefix = ".writing-";
-    private const string DeletingPrefix = ".deleting-";
     private const string LockSuffix = ".lock";
 
     private readonly FileStream _alive;
@@ -63,16 +64,6 @@ internal sealed class UnfinishedFolder : IDisposable
         _alive.Dispose();
     }
 
-    /// <summary>Deletes the folder at <paramref name="path"/>. It's renamed first, so that no other process sees it half deleted.</summary>
-    public static void Delete(string path)
-    {
-        string root = System.IO.Path.GetDirectoryName(path)!;
-        string deleting = System.IO.Path.Combine(root, $"{DeletingPrefix}{Guid.NewGuid():N}");
-        Directory.Move(path, deleting);
-        DurableFiles.Flush(root);
-        Remove(deleting);
-    }
-
     /// <summary>Deletes leftovers of killed processes from <paramref name="root"/>, and nothing else.</summary>
     public static void RemoveAbandoned(string root)
     {
@@ -85,7 +76,7 @@ internal sealed class UnfinishedFolder : IDisposable
             RemoveUnlessAlive(path);
         }
 
-        foreach (string path in Directory.GetDirectories(root, DeletingPrefix + "*"))
+        foreach (string path in Directory.GetDirectories(root, Deletion.Prefix + "*"))
         {
             Remove(path);
         }
@@ -105,9 +96,12 @@ internal sealed class UnfinishedFolder : IDisposable
             );
             if (Directory.Exists(path))
             {
-                // Delete renames the folder first. So even if this file system has no locks and the writer is still running, the writer
+                // Rename the folder first. So even if this file system has no locks and the writer is still running, the writer
                 // can't publish a partly deleted folder.
-                Delete(path);
+                string root = System.IO.Path.GetDirectoryName(path)!;
+                string deleting = System.IO.Path.Combine(root, $"{Deletion.Prefix}{Guid.NewGuid():N}");
+                Directory.Move(path, deleting);
+                Remove(deleting);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -120,10 +114,7 @@ internal sealed class UnfinishedFolder : IDisposable
     {
         try
         {
-            if (Directory.Exists(folder))
-            {
-                Directory.Delete(folder, recursive: true);
-            }
+            Deletion.Delete(new WorkingFolder(folder));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -30,6 +30,42 @@ public sealed class DeviceLeasesTests
     }
 
     [Fact]
+    public void A_trial_that_has_begun_gets_only_its_class_and_delays_no_trial_on_another()
+    {
+        var begun = new WaitingTrial("t/1", 1) { HardwareClass = "other" };
+        Assert.Equal("c/cpu0", DeviceLeases.Decide(new(), _devices, [begun], "t/1", 1, 1).Lease!.Devices.Single().Id);
+
+        var busy = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, [_devices[3]]));
+        var (_, granted) = DeviceLeases.GrantWaiting(
+            busy,
+            _devices,
+            [begun with { AcceptsOtherClass = true }, new("t/2", 1)]
+        );
+        Assert.Equal(["t/2"], granted.Select(lease => lease.TrialId));
+    }
+
+    [Fact]
+    public void Without_its_class_a_trial_gets_another_only_if_a_user_accepts_that()
+    {
+        var begun = new WaitingTrial("t/0", 2) { HardwareClass = "gone" };
+        var refused = DeviceLeases.Decide(new(), _devices, [begun], "t/0", 2, 2);
+        Assert.Equal((null, _devices[0].HardwareClass), (refused.Lease, refused.OtherClass));
+        Assert.Null(DeviceLeases.Decide(new(), [], [begun], "t/0", 2, 2).OtherClass);
+        Assert.NotNull(
+            DeviceLeases.Decide(new(), _devices, [begun with { AcceptsOtherClass = true }], "t/0", 2, 2).Lease
+        );
+    }
+
+    [Fact]
+    public void A_leased_device_that_comes_back_with_another_class_is_lost()
+    {
+        var state = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, [Of("a", 0), Of("b", 0)]));
+        var extension = LeaseGrowth.Decide(state, [Of("a", 0, "other"), Of("b", 0)], [], "t/0", 1, 2);
+        Assert.Equal(["a/cpu0"], extension.Lost);
+        Assert.DoesNotContain(extension.Lease!.Devices, device => device.HardwareClass == "other");
+    }
+
+    [Fact]
     public void Whole_silos_come_first_and_hardware_is_never_mixed()
     {
         var lease = DeviceLeases.Decide(new DevicePoolState(), _devices, [new("t/0", 2)], "t/0", 2, 2).Lease!;
@@ -49,7 +85,7 @@ public sealed class DeviceLeasesTests
     public void A_small_trial_does_not_overtake_a_large_one_unless_the_cluster_cannot_serve_that()
     {
         var state = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, [_devices[0]]));
-        Assert.Null(DeviceLeases.Decide(state, _devices, [new("t/1", 3), new("t/2", 1)], "t/2", 1, 1).Lease);
+        Assert.Null(DeviceLeases.Decide(state, _devices[..3], [new("t/1", 3), new("t/2", 1)], "t/2", 1, 1).Lease);
         Assert.NotNull(DeviceLeases.Decide(state, _devices, [new("t/1", 9), new("t/2", 1)], "t/2", 1, 1).Lease);
     }
 

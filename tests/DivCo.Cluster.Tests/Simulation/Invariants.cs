@@ -13,7 +13,10 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(15);
 
-    private readonly HashSet<(int Trial, string Name)> _finished = [];
+    private readonly HashSet<(int Trial, string Name)> _finished = [],
+        _excused = [];
+    private readonly Dictionary<int, int> _durableSteps = [];
+    private string? _reported;
     private DateTimeOffset? _unseenSince;
     private string _shown = "";
     private long _seen;
@@ -21,11 +24,17 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
     /// <returns>A description of the violated invariant. Null if all hold.</returns>
     public string? FindViolation(SimulatedSweep? sweep)
     {
+        if ((_reported ?? FindLostStep()) is { } violation)
+        {
+            return violation;
+        }
+
         Watch(sweep);
         _finished.UnionWith(
             (sweep?.State.Trials ?? [])
                 .Where(trial => trial.Phase.HasEnded())
                 .SelectMany(trial => trial.Checkpoints.Select(entry => (trial.Index, entry.Name)))
+                .Where(kept => cluster.Disk.Has(kept.Index, kept.Name))
         );
         if (cluster.Now - _unseenSince > _timeout)
         {
@@ -48,17 +57,88 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
             : null;
     }
 
+    /// <summary>Records a violation that another part of the simulation has seen.</summary>
+    public void Report(string violation) => _reported ??= violation;
+
+    /// <summary>Checks a quorum that has just chosen its state: it must not fall behind a checkpoint on disk, or use its epoch.</summary>
+    public void CheckStart(int trial, TrialState state)
+    {
+        var quorum = state.Quorum;
+        foreach (var checkpoint in cluster.Disk.Intact(trial))
+        {
+            if (QuorumSource.FromCheckpoint(checkpoint, 1).Commit.IsAheadOf(quorum.Source!.Commit))
+            {
+                Report($"trial {trial} starts from {quorum.Source}, although it has {checkpoint.Name}");
+            }
+            else if (checkpoint.Epoch >= quorum.Epoch)
+            {
+                Report($"trial {trial} forms quorum {quorum.Epoch}, although it has {checkpoint.Name}");
+            }
+        }
+    }
+
+    /// <summary>Checks that a user has asked a trial to start over. If so, its checkpoints so far don't count any more.</summary>
+    public void CheckStartOver(int trial)
+    {
+        if (!cluster.HasAskedForFresh)
+        {
+            Report($"trial {trial} starts over, although no user asked for it");
+        }
+
+        cluster.Disk.Intact(trial).ForEach(checkpoint => Excuse(trial, checkpoint.Name));
+    }
+
+    /// <summary>Exempts a checkpoint that is damaged, or that a user has replaced.</summary>
+    public void Excuse(int trial, string name)
+    {
+        _excused.Add((trial, name));
+        _durableSteps.Remove(trial);
+    }
+
+    /// <summary>Checks that the newest durable step of each trial never goes down.</summary>
+    private string? FindLostStep()
+    {
+        for (var trial = 0; trial < SimulatedCluster.TrialCount; trial++)
+        {
+            var step = cluster
+                .Disk.Intact(trial)
+                .Where(checkpoint => !_excused.Contains((trial, checkpoint.Name)))
+                .Select(checkpoint => checkpoint.Step)
+                .DefaultIfEmpty()
+                .Max();
+            if (step < _durableSteps.GetValueOrDefault(trial))
+            {
+                return $"the newest durable step of trial {trial} went from {_durableSteps[trial]} down to {step}";
+            }
+
+            _durableSteps[trial] = step;
+        }
+
+        return null;
+    }
+
     /// <summary>
-    /// Forgets which checkpoints must still exist. Call this when the sweep is resumed, because trials may then delete old checkpoints.
+    /// Forgets which checkpoints must still exist. Call this when the sweep is resumed, or its record goes back in time,
+    /// because trials may then train on and drop old checkpoints. In the second case, the watcher also connects again.
     /// </summary>
-    public void Forget() => _finished.Clear();
+    public void Forget()
+    {
+        _finished.Clear();
+        _seen = mistake == Mistake.CountsRevisionsByTheClock ? _seen : 0;
+    }
 
     /// <summary>Describes an error in the training of a trial that succeeded. Null if it trained correctly.</summary>
-    public static string? FindIncompleteTraining(TrialRecord trial) =>
-        trial.Checkpoints.LastOrDefault() is { Step: SimulatedTraining.Steps } last
-        && History.IsWhole(ulong.Parse(last.StateSha256, null), SimulatedTraining.Steps)
+    public string? FindIncompleteTraining(TrialRecord trial)
+    {
+        var isRight = trial.Checkpoints.LastOrDefault() is { Step: SimulatedTraining.Steps } last
+            ? History.IsWhole(ulong.Parse(last.StateSha256, null), SimulatedTraining.Steps)
+            : _excused.Any(one =>
+                one.Trial == trial.Index && FoundCheckpoints.Locate(one.Name).Step == SimulatedTraining.Steps
+            );
+        return isRight
             ? null
             : $"trial {trial.Index} succeeded without its last checkpoint, or with an update twice: {trial.Checkpoints.LastOrDefault()}";
+    }
 
     /// <summary>Shows the sweep to the watcher if its revision has changed. A smaller revision means that the sweep was submitted again.</summary>
     private void Watch(SimulatedSweep? sweep)

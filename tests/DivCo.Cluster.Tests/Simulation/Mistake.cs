@@ -8,6 +8,12 @@ public enum Mistake
     /// <summary>The sweep treats a checkpoint that isn't in any record as a leftover, and deletes it.</summary>
     DeletesWhatItDoesNotKnow,
 
+    /// <summary>A trial continues from the checkpoints in its record, and doesn't look into its folder.</summary>
+    TrustsItsRecord,
+
+    /// <summary>A trial that has begun takes devices of any hardware class.</summary>
+    IgnoresTheHardwareClass,
+
     /// <summary>A sweep is a single record that grows with each trial until the store refuses it.</summary>
     KeepsAllTrialsInOneRecord,
 

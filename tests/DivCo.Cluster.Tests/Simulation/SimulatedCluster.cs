@@ -8,18 +8,20 @@ namespace DivCo.Cluster.Tests.Simulation;
 
 /// <summary>
 /// A simulation of a sweep with three trials, from submission to end, on a virtual clock and with random faults. Silos die or are disconnected.
-/// Messages are lost, repeated or late. Disks are full, records are lost, clocks differ, and reading data hangs. The seed alone determines these
-/// faults. The product's own functions make all decisions.
+/// Messages are lost, repeated or late. Disks are full, records are lost or roll back, clocks differ, and reading data hangs. All servers and the
+/// store stop at once, checkpoints are damaged, and devices come back with another hardware class. The seed alone determines these faults. The product's own functions make
+/// all decisions.
 /// </summary>
 internal sealed class SimulatedCluster
 {
+    public const int TrialCount = 3;
     private const int Faults = 40,
         DataAnswers = Faults + 160,
         MostTicks = DataAnswers + 400;
     private const string Sweep = "sweep";
     private const int TicksOfReminder = 20;
     private static readonly TimeSpan _tick = TimeSpan.FromSeconds(0.5);
-    private static readonly SweepSpec _spec = Specs.Random(maxTrials: 3, maxConcurrent: 2);
+    private static readonly SweepSpec _spec = Specs.Random(maxTrials: TrialCount, maxConcurrent: 2);
 
     private readonly Random _chance;
     private readonly Mistake _mistake;
@@ -29,13 +31,17 @@ internal sealed class SimulatedCluster
     private readonly TimeSpan[] _clocks;
     private readonly List<SimulatedTrial> _trials = [];
     private readonly SimulatedTraining _training;
-    private readonly Invariants _invariants;
     private readonly Resources _resources;
     private readonly int _losesRecords,
+        _backsUp,
+        _rollsBack,
+        _stopsAll,
         _stops;
     private readonly Action<string>? _log;
     private readonly bool _isWatched,
+        _changesClasses,
         _shouldContinue;
+    private Action? _restore;
     private SimulatedSweep? _sweep;
     private bool _reminds;
     private int _ticks;
@@ -49,6 +55,10 @@ internal sealed class SimulatedCluster
         (_up, _cut) = ([.. Enumerable.Repeat(true, nodes)], new bool[nodes]);
         _clocks = [.. Enumerable.Range(0, nodes).Select(_ => TimeSpan.FromMinutes(_chance.Next(-2, 3)))];
         _losesRecords = _chance.Next(4) == 0 ? _chance.Next(10, Faults) : -1;
+        _backsUp = _losesRecords < 0 && _chance.Next(3) == 0 ? _chance.Next(2, Faults - 5) : -1;
+        _rollsBack = _backsUp < 0 ? -1 : _chance.Next(_backsUp + 1, Faults);
+        _stopsAll = _chance.Next(4) == 0 ? _chance.Next(3, Faults) : -1;
+        _changesClasses = _chance.Next(3) == 0;
         _stops = _chance.Next(4) == 0 ? _chance.Next(5, Faults + 20) : -1;
         (var dataHangs, _isWatched, _shouldContinue) = (
             _chance.Next(8) == 0,
@@ -61,10 +71,10 @@ internal sealed class SimulatedCluster
             Elastic = new Elastic { Min = 1, Max = dataHangs ? 1 : _chance.Next(1, 3) },
         };
         _training = new SimulatedTraining(this, _chance, _workers, dataHangs, mistake);
-        _invariants = new Invariants(
+        Invariants = new Invariants(
             this,
             _isWatched,
-            mustNotWaitForData: dataHangs && _stops < 0 && _losesRecords < 0,
+            mustNotWaitForData: dataHangs && _stops < 0 && _losesRecords < 0 && _rollsBack < 0 && !_changesClasses,
             mistake
         );
     }
@@ -76,6 +86,12 @@ internal sealed class SimulatedCluster
     public SimulatedDisk Disk { get; } = new();
 
     public SimulatedPool Pool { get; }
+
+    public Invariants Invariants { get; }
+
+    public bool HasAllowedInexact { get; private set; }
+
+    public bool HasAskedForFresh { get; private set; }
 
     /// <summary>Activations of the trials' grains, including those that another activation has replaced.</summary>
     public IReadOnlyList<SimulatedTrial> Trials => _trials;
@@ -101,7 +117,7 @@ internal sealed class SimulatedCluster
             _training.SendReports();
             Pool.Expire();
             RunGrains();
-            if (_invariants.FindViolation(_sweep) is { } violation)
+            if (Invariants.FindViolation(_sweep) is { } violation)
             {
                 return $"at {Now - DateTimeOffset.UnixEpoch}: {violation}";
             }
@@ -153,7 +169,7 @@ internal sealed class SimulatedCluster
         var there = _trials.LastOrDefault(trial => trial.Index == index);
         if (there is null || _cut[there.Node] != _cut[node])
         {
-            _trials.Add(there = new SimulatedTrial(this, index, node));
+            _trials.Add(there = new SimulatedTrial(this, index, node, _mistake));
         }
 
         return there;
@@ -165,7 +181,7 @@ internal sealed class SimulatedCluster
         {
             if (!_up[node] && (!IsFaulty || _chance.Next(6) == 0))
             {
-                _up[node] = true;
+                Revive(node);
             }
             else if (Happens(0.02))
             {
@@ -176,15 +192,79 @@ internal sealed class SimulatedCluster
         }
 
         Records.IsFull = IsFaulty && (Records.IsFull ? _chance.Next(6) > 0 : _chance.Next(60) == 0);
+        if (Happens(0.01) && _chance.Next(TrialCount) is var trial && Disk.Intact(trial) is [.., var damaged])
+        {
+            Log(() => $"{damaged.Name} of trial {trial} is damaged");
+            Disk.Damage(trial, damaged.Name);
+            Invariants.Excuse(trial, damaged.Name);
+        }
+
+        if (_ticks == _stopsAll)
+        {
+            Log(() => "all servers and the store stop");
+            _training.SaveAll();
+            KillAll();
+            Records.IsFull = true;
+        }
+
         if (_ticks == _losesRecords)
         {
-            Enumerable.Range(0, _up.Length).ToList().ForEach(Kill);
+            KillAll();
             Log(() => "all records are lost");
             Records.Lose();
             Pool.Lose();
+            Invariants.Forget();
             _reminds = false;
         }
+
+        if (_ticks == _backsUp)
+        {
+            _restore = BackUp();
+        }
+
+        if (_ticks == _rollsBack)
+        {
+            _restore!();
+        }
     }
+
+    /// <summary>Returns the action that takes the records back to this moment: all of them, or only that of the sweep.</summary>
+    private Action BackUp()
+    {
+        var (isWhole, restartsAll) = (_chance.Next(4) > 0, _chance.Next(2) == 0);
+        var (records, pool, reminds) = (Records.BackUp(key => isWhole || key == Sweep), Pool.BackUp(), _reminds);
+        Log(() => "the records are backed up");
+        return () =>
+        {
+            Log(() => isWhole ? "all records roll back" : "the record of the sweep rolls back");
+            if (restartsAll)
+            {
+                KillAll();
+            }
+
+            _trials.Clear();
+            (_sweep, _reminds) = (null, reminds);
+            Invariants.Forget();
+            records();
+            if (isWhole)
+            {
+                pool();
+            }
+        };
+    }
+
+    private void Revive(int node)
+    {
+        _up[node] = true;
+        if (_changesClasses && _chance.Next(2) == 0)
+        {
+            var hardwareClass = _chance.Next(4) == 0 ? SimulatedWorker.FirstClass : SimulatedWorker.SecondClass;
+            Log(() => $"node {node} comes back with the hardware class {hardwareClass}");
+            _workers.Where(worker => worker.Node == node).ToList().ForEach(worker => worker.Replace(hardwareClass));
+        }
+    }
+
+    private void KillAll() => Enumerable.Range(0, _up.Length).ToList().ForEach(Kill);
 
     public void Kill(int node)
     {
@@ -226,8 +306,17 @@ internal sealed class SimulatedCluster
         }
         else if (_sweep is { IsOver: true, State.Phase: SweepPhase.Stopped } && _shouldContinue && !IsFaulty)
         {
-            _invariants.Forget();
+            Invariants.Forget();
             _sweep.Change(state => SweepPlan.Resume(state, null));
+        }
+
+        if (
+            _sweep?.State is { } shown
+            && shown.Trials.FirstOrDefault(shown.NeedsDecision) is { } waiting
+            && _chance.Next(10) == 0
+        )
+        {
+            Decide(waiting);
         }
 
         if (_ticks % 2 == 0)
@@ -239,6 +328,16 @@ internal sealed class SimulatedCluster
         {
             trial.RunTurn();
         }
+    }
+
+    /// <summary>Lets the user answer a trial that can't continue from its checkpoints.</summary>
+    private void Decide(TrialRecord trial)
+    {
+        var isFresh = trial.Conflict != TrialConflict.NotExact || _chance.Next(2) == 0;
+        Log(() => $"the user resumes trial {trial.Index} with {(isFresh ? "--fresh" : "--inexact")}");
+        HasAskedForFresh |= isFresh;
+        HasAllowedInexact |= !isFresh;
+        _sweep!.Change(state => SweepPlan.Resume(state, trial.Index, null, inexact: !isFresh, isFresh).Next!);
     }
 
     private void Submit(int node)

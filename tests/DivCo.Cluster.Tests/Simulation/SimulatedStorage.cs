@@ -15,7 +15,7 @@ internal enum Outcome
     Refused,
 }
 
-/// <summary>Simulated store of all records, with compare-and-swap. Its disk is full at times, and all records may be lost.</summary>
+/// <summary>Simulated store of all records, with compare-and-swap. Its disk is full at times, and its records may be lost or rolled back.</summary>
 internal sealed class SimulatedRecords
 {
     private readonly Dictionary<string, (long Version, object Value)> _records = [];
@@ -44,40 +44,76 @@ internal sealed class SimulatedRecords
     }
 
     public void Lose() => _records.Clear();
+
+    /// <summary>Makes a backup of the records whose keys match, and returns the action that restores it.</summary>
+    public Action BackUp(Func<string, bool> matches)
+    {
+        var backup = _records.Where(record => matches(record.Key)).ToList();
+        return () =>
+        {
+            _records.Keys.Where(matches).ToList().ForEach(key => _records.Remove(key));
+            backup.ForEach(record => _records.Add(record.Key, record.Value));
+        };
+    }
 }
 
 /// <summary>Simulated results folder, which survives the loss of the records.</summary>
 internal sealed class SimulatedDisk
 {
-    private readonly Dictionary<(int Trial, string Name), CheckpointEntry> _checkpoints = [];
+    private readonly Dictionary<string, CheckpointEntry>[] _trials =
+    [
+        .. Enumerable.Range(0, SimulatedCluster.TrialCount).Select(_ => new Dictionary<string, CheckpointEntry>()),
+    ];
+    private readonly HashSet<(int Trial, string Name)> _damaged = [];
 
-    public bool Has(int trial, string name) => _checkpoints.ContainsKey((trial, name));
+    public bool Has(int trial, string name) => _trials[trial].ContainsKey(name);
 
-    public IEnumerable<string> Names(int trial) =>
-        _checkpoints.Keys.Where(key => key.Trial == trial).Select(key => key.Name).ToList();
+    public List<CheckpointEntry> Intact(int trial) =>
+        [.. _trials[trial].Values.Where(entry => !_damaged.Contains((trial, entry.Name)))];
 
-    public CheckpointEntry Write(int trial, int step, uint epoch, ulong weights)
+    public CheckpointEntry? FindIntact(int trial, string? name) => Intact(trial).Find(entry => entry.Name == name);
+
+    public CheckpointEntry Write(int trial, int step, uint epoch, SimulatedWorker worker)
     {
         var name = CheckpointName.Format(step, epoch);
-        return _checkpoints[(trial, name)] = new CheckpointEntry(
-            name,
-            name,
-            $"{trial}:{name}",
-            step,
-            epoch,
-            new Dictionary<string, double> { ["loss_g"] = step },
-            $"{weights}",
-            $"{weights}",
-            DateTimeOffset.UnixEpoch
-        );
+        var metrics = new Dictionary<string, double> { ["loss_g"] = step };
+        var weights = $"{worker.Weights}";
+        _trials[trial]
+            .TryAdd(
+                name,
+                new CheckpointEntry(
+                    name,
+                    name,
+                    $"{trial}:{name}",
+                    step,
+                    epoch,
+                    metrics,
+                    weights,
+                    weights,
+                    DateTimeOffset.UnixEpoch
+                )
+                {
+                    HardwareClass = worker.Device.HardwareClass,
+                    IsInexact = worker.IsInexact,
+                }
+            );
+        return _trials[trial][name];
     }
 
-    public void Delete(int trial, string name) => _checkpoints.Remove((trial, name));
+    public void Damage(int trial, string name) => _damaged.Add((trial, name));
 
-    public FoundCheckpoints Found(int trial)
+    public void Delete(int trial, string name) => _trials[trial].Remove(name);
+
+    /// <summary>Reads a trial's folder, after setting aside the checkpoints that a user has replaced.</summary>
+    public FoundCheckpoints Scan(int trial, TrialState state)
     {
-        var whole = _checkpoints.Where(entry => entry.Key.Trial == trial).Select(entry => entry.Value).ToList();
-        return new FoundCheckpoints(whole.Select(entry => entry.Epoch).DefaultIfEmpty(0u).Max(), whole);
+        _trials[trial]
+            .Values.Where(entry => state.IsReplaced(entry.Epoch))
+            .ToList()
+            .ForEach(entry => Delete(trial, entry.Name));
+        return FoundCheckpoints.Read(_trials[trial].Keys, state.GetKnownCheckpoints(), name =>
+            FindIntact(trial, name) ?? throw new CheckpointException(CheckpointFault.Damaged, name, "is damaged")
+        );
     }
 }
 
@@ -85,19 +121,31 @@ internal sealed class SimulatedDisk
 internal sealed class SimulatedPool(SimulatedCluster cluster)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
-    private readonly Dictionary<string, DateTimeOffset> _renewed = [];
+    private readonly Dictionary<string, DateTimeOffset> _renewed = [],
+        _asked = [];
     private readonly List<WaitingTrial> _queue = [];
     private DevicePoolState _state = new();
 
-    public LeaseDecision Acquire(string trial, int min, int max, bool exclusive)
+    public LeaseDecision Acquire(WaitingTrial request)
     {
-        if (_queue.All(waiter => waiter.TrialId != trial))
+        var trial = request.TrialId;
+        if (_state.Leases.TryGetValue(trial, out var held) && !request.IsServedBy(held))
         {
-            var place = exclusive ? _queue.Count(waiter => waiter.IsExclusive) : _queue.Count;
-            _queue.Insert(place, new WaitingTrial(trial, min) { IsExclusive = exclusive });
+            Release(trial, held.Token);
         }
 
-        var decision = DeviceLeases.Decide(_state, cluster.Devices, _queue, trial, min, max);
+        var place = _queue.FindIndex(waiter => waiter.TrialId == trial);
+        if (place < 0)
+        {
+            _queue.Insert(request.IsExclusive ? _queue.Count(waiter => waiter.IsExclusive) : _queue.Count, request);
+        }
+        else
+        {
+            _queue[place] = request;
+        }
+
+        _asked[trial] = cluster.Now;
+        var decision = DeviceLeases.Decide(_state, cluster.Devices, _queue, trial, request.Min, request.Max);
         if (decision.Lease is { } lease)
         {
             (_state, _renewed[trial]) = (DeviceLeases.Grant(_state, lease), cluster.Now);
@@ -129,12 +177,25 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
 
     public void Expire()
     {
+        _queue.RemoveAll(waiter => cluster.Now - _asked[waiter.TrialId] > _timeout);
         foreach (
             var lease in _state.Leases.Values.Where(lease => cluster.Now - _renewed[lease.TrialId] > _timeout).ToList()
         )
         {
             Release(lease.TrialId, lease.Token);
         }
+    }
+
+    /// <summary>Makes a backup of the pool's record, and returns the action that restores it.</summary>
+    public Action BackUp()
+    {
+        var backup = _state;
+        return () =>
+        {
+            _state = backup;
+            _queue.Clear();
+            backup.Leases.Keys.ToList().ForEach(trial => _renewed[trial] = cluster.Now);
+        };
     }
 
     public void Lose()

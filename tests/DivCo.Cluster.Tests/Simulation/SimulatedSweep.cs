@@ -1,7 +1,7 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Simulation;
@@ -14,7 +14,13 @@ internal sealed class SimulatedSweep
     /// <summary>Number of trials and checkpoints that fit into one record.</summary>
     private const int MostInOneRecord = 7;
 
-    private static readonly TrialSpec _trial = new();
+    /// <summary>A trial with one update per step.</summary>
+    private static readonly TrialSpec _trial = new()
+    {
+        Task = "paired",
+        Model = new(),
+        Steps = SimulatedTraining.Steps,
+    };
 
     private readonly SimulatedCluster _cluster;
     private readonly Mistake _mistake;
@@ -70,7 +76,9 @@ internal sealed class SimulatedSweep
                 [.. trial.Checkpoints.Reverse()]
             )
             {
-                SubmittedAt = State.SubmittedAt,
+                FirstEpoch = trial.FirstEpoch,
+                MayStartOver = trial.MayStartOver,
+                Inexact = State.Inexact,
             };
             if (_cluster.TrialOf(trial.Index, Node).Advance(order) is { } report && !_cluster.Happens(0.05))
             {
@@ -78,17 +86,24 @@ internal sealed class SimulatedSweep
             }
         }
 
-        var left =
-            from report in reports
-            where report.Value.Phase.HasEnded()
-            from name in _cluster.Disk.Names(report.Key)
-            select new DroppedCheckpoint(report.Key, name);
-        if (
-            Write(SweepPlan.Next(SweepPlan.MarkForDeletion(SweepPlan.ApplyReports(State, reports), left)))
-            && State.Doomed.Count > 0
-        )
+        var known = SweepPlan.ApplyReports(State, reports);
+        foreach (var ended in reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList())
         {
-            foreach (var toDelete in State.Doomed.Where(IsOurs))
+            var unlisted = _cluster
+                .Disk.Intact(ended)
+                .ExceptBy(known.Trials[ended].Checkpoints.Select(entry => entry.Name), entry => entry.Name)
+                .ToList();
+            if (_mistake == Mistake.DeletesWhatItDoesNotKnow)
+            {
+                unlisted.ForEach(entry => _cluster.Disk.Delete(ended, entry.Name));
+            }
+
+            known = SweepPlan.AddUnlisted(known, ended, unlisted);
+        }
+
+        if (Write(SweepPlan.Next(known)) && State.Doomed.Count > 0)
+        {
+            foreach (var toDelete in State.Doomed.Where(MayDelete))
             {
                 _cluster.Log(() => $"the sweep deletes {toDelete}");
                 _cluster.Disk.Delete(toDelete.Trial, toDelete.Name);
@@ -98,12 +113,15 @@ internal sealed class SimulatedSweep
         }
     }
 
-    private bool IsOurs(DroppedCheckpoint toDelete) =>
-        _mistake == Mistake.DeletesWhatItDoesNotKnow
-        || (
-            CheckpointName.TryParse(toDelete.Name, out _, out var epoch)
-            && epoch >= State.Trials[toDelete.Trial].FirstEpoch
+    private bool MayDelete(DroppedCheckpoint dropped)
+    {
+        var later = _cluster.Disk.FindIntact(
+            dropped.Trial,
+            State.Trials[dropped.Trial].Checkpoints.LastOrDefault()?.Name
         );
+        return _cluster.Disk.FindIntact(dropped.Trial, dropped.Name) is { } entry
+            && Deletion.Decide(CheckpointCleanup.CreateRequest(State, dropped.Trial, entry, later)).IsAllowed;
+    }
 
     private bool Write(CoordinatorState next) => !SweepPlan.IsDecision(State, next) || Put(next);
 

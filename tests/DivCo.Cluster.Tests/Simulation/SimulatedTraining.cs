@@ -66,11 +66,21 @@ internal sealed class SimulatedTraining(
             var weights = source.Checkpoint is { } checkpoint
                 ? ulong.Parse(checkpoint.StateSha256, null)
                 : History.Untrained;
+            var isOtherClass = source.Checkpoint is { } saved && saved.HardwareClass != worker.Device.HardwareClass;
+            if (isOtherClass && !cluster.HasAllowedInexact)
+            {
+                cluster.Invariants.Report(
+                    $"trial {worker.Trial!.Value.Index} continues {source} on another hardware class"
+                );
+            }
+
+            worker.IsInexact = isOtherClass || source.Checkpoint?.IsInexact == true;
             worker.Hold(source.Commit.Epoch, source.Commit.Updates, weights);
             worker.Leave(QuorumExit.Received, "loaded");
         }
         else if (cluster.FindReachableWorker(worker.Node, member) is { } holder && holder.Participant.MaySend(epoch))
         {
+            worker.IsInexact = holder.IsInexact;
             worker.Hold(source.Commit.Epoch, source.Commit.Updates, holder.Weights);
             worker.Leave(QuorumExit.Received, "received");
         }
@@ -100,6 +110,11 @@ internal sealed class SimulatedTraining(
         }
 
         self.Alone = 0;
+        if (members.Any(worker => worker!.Device.HardwareClass != self.Device.HardwareClass))
+        {
+            cluster.Invariants.Report($"trial {self.Trial!.Value.Index} trains on two hardware classes at once");
+        }
+
         if (assignment.Rank != 0)
         {
             return;
@@ -155,7 +170,19 @@ internal sealed class SimulatedTraining(
     private void Record(SimulatedWorker rank0, int trial, uint epoch)
     {
         cluster.Log(() => $"trial {trial} writes the checkpoint of step {rank0.Holds!.Updates} in epoch {epoch}");
-        _unsent.Add((trial, epoch, rank0, cluster.Disk.Write(trial, (int)rank0.Holds!.Updates, epoch, rank0.Weights)));
+        _unsent.Add((trial, epoch, rank0, cluster.Disk.Write(trial, (int)rank0.Holds!.Updates, epoch, rank0)));
+    }
+
+    /// <summary>Lets each trial's rank 0 save its state, as it does on SIGTERM. Nobody receives the reports.</summary>
+    public void SaveAll()
+    {
+        foreach (var worker in workers)
+        {
+            if (worker is { Participant: { Phase: QuorumMemberPhase.Running, Assignment.Rank: 0 }, Holds.Updates: > 0 })
+            {
+                Record(worker, worker.Trial!.Value.Index, worker.Participant.Promised);
+            }
+        }
     }
 
     /// <summary>Repeats each report of a checkpoint until the trial accepts it, or until the quorum that wrote the checkpoint is over.</summary>

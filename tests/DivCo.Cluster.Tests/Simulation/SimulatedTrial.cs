@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Tests.Simulation;
 /// A simulated activation of a trial's grain. The product's own code decides what the trial does, and this
 /// class carries the decisions out. After a failure, several nodes may have an activation of the same grain.
 /// </summary>
-internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int node)
+internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int node, Mistake mistake)
 {
     private const int MaxRounds = 12;
 
@@ -35,15 +35,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
     /// <returns>The trial's report. Null if the trial can't store the coordinator's order.</returns>
     public TrialReport? Advance(TrialOrder order)
     {
-        if (
-            !Write(
-                TrialLifecycle.ApplyOrder(
-                    State,
-                    order,
-                    TrialLifecycle.IsOfThisRecord(State, order) ? null : cluster.Disk.Found(index)
-                )
-            )
-        )
+        if (!Write(TrialLifecycle.ApplyOrder(State, order)))
         {
             return null;
         }
@@ -63,6 +55,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         )
         {
             Waiting = Note.Waiting,
+            Conflict = Note.Conflict,
         };
     }
 
@@ -88,7 +81,13 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             round++
         )
         {
-            var (state, view) = (State, Observe(ref extension, ref seen));
+            var found = ResumePoint.IsNeeded(State) ? ReadFolder() : null;
+            if (found is not null && !Write(ResumePoint.Adopt(State, found, cluster.Now)))
+            {
+                return;
+            }
+
+            var (state, view) = (State, Observe(found, ref extension, ref seen));
             _last = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
             if (!Write(_last.State))
             {
@@ -101,23 +100,43 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         }
     }
 
-    private TrialView Observe(ref LeaseExtension? extension, ref Lease? seen)
+    private FoundCheckpoints ReadFolder()
     {
-        var size = State.Order!.Size;
-        if (State is { Phase: TrialPhase.Queued, Order.Stop: false })
-        {
-            var decision = cluster.Pool.Acquire($"{index}", size.Min, size.Max, State.Crashes.IsLastTry);
-            var isAlone =
-                decision.Lease is { Devices.Count: 1 } && size.Max == 1 && State.Quorum.Phase == QuorumPhase.Idle;
-            return new TrialView(decision.Lease, decision.Reason, null, cluster.Now)
-            {
-                Alone = isAlone ? FindDurableSource() : null,
-            };
-        }
+        var found = cluster.Disk.Scan(index, State);
+        return mistake != Mistake.TrustsItsRecord
+            ? found
+            : new FoundCheckpoints(
+                0,
+                [.. State.GetKnownCheckpoints().Where(entry => cluster.Disk.Has(index, entry.Name))],
+                []
+            );
+    }
 
-        if (State.Phase != TrialPhase.Running)
+    private TrialView Observe(FoundCheckpoints? found, ref LeaseExtension? extension, ref Lease? seen)
+    {
+        var (order, size) = (State.Order!, State.Order!.Size);
+        if (State.Phase.HasEnded() || (State.Phase == TrialPhase.Queued && order.Stop))
         {
             return new TrialView(State.Lease, "", null, cluster.Now);
+        }
+
+        var resume = found is null ? null : ResumePoint.Choose(State, found);
+        resume =
+            resume is not null && mistake == Mistake.IgnoresTheHardwareClass
+                ? new ResumePoint(resume.Checkpoint)
+                : resume?.On(State.Lease?.Devices[0].HardwareClass, order);
+        if (resume is { Problem: not null })
+        {
+            return TrialView.Blocked(resume, cluster.Now);
+        }
+
+        if (State.Phase == TrialPhase.Queued)
+        {
+            return resume!.CreateView(
+                State,
+                cluster.Pool.Acquire(resume.CreateRequest($"{index}", State)),
+                cluster.Now
+            );
         }
 
         extension ??= cluster.Pool.Extend($"{index}", State.Lease!.Token, size.Max, State.Crashes.IsLastTry);
@@ -142,20 +161,19 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         return new TrialView(
             lease,
             extension.Reason,
-            new QuorumView(lease.Devices, lost, _reports, FindDurableSource(), State.Order.Stop, cluster.Now),
+            new QuorumView(
+                lease.Devices,
+                lost,
+                _reports,
+                resume?.ToSource(order) ?? QuorumSource.Beginning,
+                order.Stop,
+                cluster.Now
+            ),
             cluster.Now
         )
         {
             MakeRoomFor = extension.MakeRoomFor,
         };
-    }
-
-    private QuorumSource FindDurableSource()
-    {
-        var checkpoint = (
-            (IEnumerable<CheckpointEntry>)[.. State.Proposals.Reverse(), .. State.Order!.Checkpoints]
-        ).FirstOrDefault(entry => cluster.Disk.Has(index, entry.Name));
-        return checkpoint is null ? QuorumSource.Beginning : QuorumSource.FromCheckpoint(checkpoint, 1);
     }
 
     private bool Execute(TrialDecision decision, Lease? lease)
@@ -195,10 +213,10 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
     {
         if (cluster.FindReachableWorker(node, device) is { } worker && !cluster.Happens(0.02))
         {
-            var answer = worker.Report(index, State.Lease?.Token ?? 0, command);
+            var answer = worker.Report(index, State.Lease?.Token ?? 0, command, cluster.Now);
             if (command is not null && cluster.Happens(0.05))
             {
-                answer = worker.Report(index, State.Lease?.Token ?? 0, command);
+                answer = worker.Report(index, State.Lease?.Token ?? 0, command, cluster.Now);
             }
 
             if (answer is not null && !cluster.Happens(0.02))
@@ -224,6 +242,19 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                 cluster.Log(() =>
                     $"trial {index} at node {node}: {next.Phase}, {next.Quorum.Phase} in epoch {next.Quorum.Epoch}, from epoch {next.FirstEpoch}, {next.Reason}"
                 );
+                if (
+                    next.Quorum.Phase is QuorumPhase.Syncing or QuorumPhase.Running
+                    && (next.Quorum.Epoch != State.Quorum.Epoch || State.Quorum.Phase == QuorumPhase.Halting)
+                )
+                {
+                    cluster.Invariants.CheckStart(index, next);
+                }
+
+                if (next.FirstEpoch > State.FirstEpoch)
+                {
+                    cluster.Invariants.CheckStartOver(index);
+                }
+
                 (_version, State, _unwritten) = (_version + 1, next, null);
                 return true;
             case Outcome.Overtaken:

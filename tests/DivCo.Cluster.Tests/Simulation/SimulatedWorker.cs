@@ -9,10 +9,14 @@ namespace DivCo.Cluster.Tests.Simulation;
 /// </summary>
 internal sealed class SimulatedWorker(int node, int index)
 {
+    public const string FirstClass = "old",
+        SecondClass = "new";
+
     private readonly Dictionary<int, uint> _promises = [];
+    private DateTimeOffset _contactedAt;
     private int _life;
 
-    public Device Device { get; private set; } = NewDevice(node, index, 0);
+    public Device Device { get; private set; } = NewDevice(node, index, 0, FirstClass);
 
     public int Node => node;
 
@@ -27,6 +31,9 @@ internal sealed class SimulatedWorker(int node, int index)
     /// <summary>History of all updates, used in place of weights.</summary>
     public ulong Weights { get; set; }
 
+    /// <summary>True if the weights come from another hardware class.</summary>
+    public bool IsInexact { get; set; }
+
     /// <summary>Number of consecutive ticks in which other members of the quorum have been missing.</summary>
     public int Alone { get; set; }
 
@@ -35,18 +42,21 @@ internal sealed class SimulatedWorker(int node, int index)
     public void Die()
     {
         _life++;
-        Device = NewDevice(node, index, _life);
+        Device = NewDevice(node, index, _life, Device.HardwareClass);
         (Trial, Holds, Alone) = (null, null, 0);
         _promises.Clear();
         Participant = new QuorumParticipant(Device.Id, Device.Incarnation);
     }
 
+    /// <summary>Gives a dead device the hardware class with which it comes back.</summary>
+    public void Replace(string hardwareClass) => Device = NewDevice(node, index, _life, hardwareClass);
+
     /// <summary>Handles a trial's command and returns the worker's report. Null if another trial has a newer lease on the device.</summary>
-    public QuorumReport? Report(int trial, long token, QuorumCommand? command)
+    public QuorumReport? Report(int trial, long token, QuorumCommand? command, DateTimeOffset now)
     {
         if (Trial is { } present && present.Index != trial)
         {
-            if (present.Token >= token)
+            if (!WorkerTicket.MustYield(present.Token, token, now - _contactedAt))
             {
                 return null;
             }
@@ -63,6 +73,7 @@ internal sealed class SimulatedWorker(int node, int index)
             };
         }
 
+        _contactedAt = now;
         if (command is not null)
         {
             var step = Participant.Handle(command);
@@ -91,11 +102,11 @@ internal sealed class SimulatedWorker(int node, int index)
     public void Leave(QuorumExit how, string reason, string? lostPeer = null) =>
         Participant = Participant.AfterExit(how, Holds, reason, lostPeer);
 
-    private static Device NewDevice(int node, int index, int life) =>
+    private static Device NewDevice(int node, int index, int life, string hardwareClass) =>
         new(
             $"{(char)('a' + node)}/cpu{index}",
             $"{(char)('a' + node)}",
-            "cpu",
+            hardwareClass,
             new Uri("http://127.0.0.1:1"),
             $"{life}"
         );

@@ -22,8 +22,9 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Piece = 10_000;
 
     /// <summary>
-    /// The invariants: no checkpoint of an ended trial disappears, no update is in a
-    /// model twice, no trial is forgotten, and every waiting trial gives a reason.
+    /// The invariants: the newest durable step of a trial never goes down, unless a user asks for it or that checkpoint is damaged. No
+    /// quorum starts behind a checkpoint, or on another hardware class without a user's consent. No checkpoint of an ended trial
+    /// disappears, no update is in a model twice, no trial is forgotten, and every waiting trial gives a reason.
     /// </summary>
     [Fact]
     public void A_thousand_schedules_keep_the_invariants() => Assert.Null(Search(Mistake.None, 0, 1_000));
@@ -34,7 +35,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>Schedules that violated an invariant until a bug was fixed.</summary>
     [Theory]
-    [InlineData(966829)] // a worker's last checkpoint arrived between two leases, so it was refused and deleted
+    [InlineData(3737)] // halted workers served another trial, and then ignored the command to halt
     public void A_schedule_of_the_past_keeps_the_invariants(int schedule) =>
         Assert.Null(Search(Mistake.None, schedule, 1));
 
@@ -82,6 +83,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
     /// </summary>
     [Theory]
     [InlineData(Mistake.DeletesWhatItDoesNotKnow, 2000)]
+    [InlineData(Mistake.TrustsItsRecord, 200)]
+    [InlineData(Mistake.IgnoresTheHardwareClass, 200)]
     [InlineData(Mistake.KeepsAllTrialsInOneRecord, 200)]
     [InlineData(Mistake.ReadsUnderOneLock, 200)]
     [InlineData(Mistake.CountsRevisionsByTheClock, 200)]

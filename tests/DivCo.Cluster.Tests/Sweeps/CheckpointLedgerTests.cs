@@ -6,7 +6,10 @@ namespace DivCo.Cluster.Tests.Sweeps;
 
 public sealed class CheckpointLedgerTests
 {
-    private static readonly CheckpointSpec _policy = new() { KeepLast = 2, KeepBest = 1 };
+    private static readonly TrialSpec _policy = new()
+    {
+        Checkpoint = new() { KeepLast = 2, KeepBest = 1 },
+    };
 
     [Fact]
     public void A_proposal_taken_twice_is_one_entry()
@@ -42,6 +45,14 @@ public sealed class CheckpointLedgerTests
     }
 
     [Fact]
+    public void A_checkpoint_is_neither_dropped_nor_the_best_before_it_has_its_metrics()
+    {
+        var bare = Specs.Checkpoint(20, 0) with { HasMetrics = false };
+        CheckpointEntry[] all = [Specs.Checkpoint(10, 1), bare, Specs.Checkpoint(30, 2), Specs.Checkpoint(40, 3)];
+        Assert.Empty(CheckpointLedger.Update([], all, Specs.Random(), _policy).Dropped);
+    }
+
+    [Fact]
     public void A_checkpoint_of_a_quorum_that_is_over_is_refused()
     {
         var (ledger, dropped) = CheckpointLedger.Update(
@@ -58,7 +69,10 @@ public sealed class CheckpointLedgerTests
     public void After_a_fallback_the_new_epoch_takes_the_place_of_what_was_damaged()
     {
         CheckpointEntry[] ledger = [Specs.Checkpoint(20, 1), Specs.Checkpoint(30, 1), Specs.Checkpoint(40, 1)];
-        var roomy = new CheckpointSpec { KeepLast = 5, KeepBest = 0 };
+        var roomy = new TrialSpec
+        {
+            Checkpoint = new() { KeepLast = 5, KeepBest = 0 },
+        };
         var (after, dropped) = CheckpointLedger.Update(
             ledger,
             [Specs.Checkpoint(30, 1, epoch: 2)],

@@ -105,7 +105,8 @@ public sealed class LiveTrialsTests : IDisposable
     {
         var (record, live) = await Open(_now);
         await record.Write(SweepPlan.Next(SweepPlan.Create(Specs.Random(), _now)));
-        var reader = new SweepReader("s", record, live, options: null!, grains: null!);
+        using var results = new Trials.TrainedFolder();
+        var reader = new SweepReader("s", record, live, results.Options, grains: null!);
         Assert.Empty(reader.GetCheckpoints(0)!);
         var training = Specs.Report(TrialPhase.Running, run: 1, Specs.Checkpoint(10, 1));
         await live.Refresh([.. record.State.Live()], _ => Task.FromResult(training));

@@ -177,7 +177,8 @@ public sealed class RebuiltSweepTests : IDisposable
                 new TrialResults(
                     new FoundCheckpoints(
                         lost.Trials[index].Checkpoints.Count == 0 ? 0u : 1,
-                        lost.Trials[index].Checkpoints
+                        lost.Trials[index].Checkpoints,
+                        []
                     ),
                     _reports.GetValueOrDefault(index) ?? []
                 )

@@ -132,16 +132,51 @@ public sealed class SweepPlanTests
     }
 
     [Fact]
-    public void Folders_that_are_in_no_ledger_are_marked_for_deletion_once()
+    public void Unlisted_checkpoints_are_kept_or_dropped_by_the_keep_rules()
     {
         var state = SweepPlan.ApplyReports(
             Begun(),
-            new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Succeeded, 1, Specs.Checkpoint(10, 1)) }
+            new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped, 1, Specs.Checkpoint(30, 3)) }
         );
-        DroppedCheckpoint[] found = [new(0, "step-000010-e1"), new(0, "step-000005-e1")];
-        var toDelete = SweepPlan.MarkForDeletion(state, found);
-        Assert.Equal([found[1]], toDelete.Doomed);
-        Assert.Same(toDelete, SweepPlan.MarkForDeletion(toDelete, found));
+        var (best, other, newer) = (Specs.Checkpoint(10, 1), Specs.Checkpoint(20, 2), Specs.Checkpoint(40, 4));
+        var (borrowed, beyond) = (Specs.Checkpoint(5, 0, epoch: 0), Specs.Checkpoint(110, 0));
+        state = SweepPlan.AddUnlisted(state, 0, [borrowed, best, other, newer, beyond]);
+        Assert.Equal([10, 30, 40], state.Trials[0].Checkpoints.Select(entry => entry.Step));
+        Assert.Equal([other.Name, borrowed.Name], state.Doomed.Select(dropped => dropped.Name));
+    }
+
+    [Fact]
+    public void A_trial_that_knows_a_later_run_than_the_sweep_gets_a_new_one()
+    {
+        var report = Specs.Report(TrialPhase.Stopped, run: 3);
+        var trial = SweepPlan.ApplyReports(Begun(), new Dictionary<int, TrialReport> { [0] = report }).Trials[0];
+        Assert.Equal((4, TrialPhase.Queued), (trial.Run, trial.Phase));
+    }
+
+    [Fact]
+    public void Trials_that_only_the_folder_has_keep_their_settings_even_beyond_the_limit()
+    {
+        var spec = Specs.Random(maxTrials: 2, maxConcurrent: 2);
+        spec.Limits.MaxConcurrent = 4;
+        var drawn = SweepPlan.Next(SweepPlan.Create(spec, default)).Trials;
+        var searched = new TrialSpec(drawn[1].Resolved) { Tau = 0.1, LambdaContra = 7.25 };
+        var added = new TrialSpec(searched)
+        {
+            Seed = 99,
+            Steps = 300,
+            Origin = new string('a', 64),
+        };
+        var onDisk = new Dictionary<int, TrialSpec>
+        {
+            [0] = drawn[0].Resolved!,
+            [1] = searched,
+            [2] = added,
+        };
+
+        var trials = SweepPlan.Next(SweepPlan.Create(spec, default), onDisk).Trials;
+        Assert.Equal(onDisk.Values, trials.Select(trial => SweepPlan.Resolve(spec, trial with { Resolved = null })));
+        Assert.Equal(drawn[0].Proposed, trials[0].Proposed);
+        Assert.Equal([false, false, true], trials.Select(trial => trial.IsOwn));
     }
 
     [Fact]

@@ -81,7 +81,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
         string? stuck = null;
         var result = StateSearch.Walks(model, seed: 1, walks, length, end => stuck ??= FairRun.Outcome(model, end));
 
-        output.WriteLine($"{result.States} states");
+        output.WriteLine($"{result.States} states\n{result.CounterExample}{stuck}");
         Assert.Null(result.CounterExample);
         Assert.Null(stuck);
         Assert.Equal(Enum.GetValues<MoveKind>(), result.MoveKinds.Order());

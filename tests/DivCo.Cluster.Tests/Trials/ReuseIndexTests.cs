@@ -35,22 +35,24 @@ public sealed class ReuseIndexTests : IDisposable
         var found = Assert.Single(_folder.Trained.Find(_later, longer, []));
         Assert.Equal((_earlier, 1.5), (found.Id, found.Took!.Value.TotalHours));
         var taken = await Take(longer, found);
-        Assert.Equal(["step-000090-e1", "step-000100-e1"], taken!.Checkpoints.Select(entry => entry.Name));
+        Assert.Equal(["step-000090-e0", "step-000100-e0"], taken!.Checkpoints.Select(entry => entry.Name));
         Assert.Equal(2, taken.Reports[0].Metrics["loss_g"]);
         var own = new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints);
-        own.Verify("step-000100-e1", TrialHash.Of(longer));
+        own.Verify("step-000100-e0", TrialHash.Of(longer));
     }
 
     [Fact]
-    public async Task A_sweep_that_is_deleted_while_its_results_are_copied_leaves_nothing_behind()
+    public async Task A_sweep_that_is_deleted_while_its_results_are_copied_is_not_reused()
     {
         Write(90);
         Write(100);
         _folder.Trained.Add(_earlier, _trial, null);
         var found = Assert.Single(_folder.Trained.Find(_later, _trial, []));
-        new CheckpointFolder(_folder.Options.GetTrialFolders(_earlier).Checkpoints).Delete("step-000100-e4");
+        Directory.Delete(
+            Path.Combine(_folder.Options.GetTrialFolders(_earlier).Checkpoints, "step-000100-e4"),
+            recursive: true
+        );
         Assert.Null(await Take(_trial, found));
-        Assert.Empty(new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints).ListNames());
 
         Directory.Delete(_folder.Options.GetSweepFolder(_earlier.Sweep), recursive: true);
         Assert.Empty(_folder.Trained.Find(_later, _trial, []));
@@ -129,7 +131,7 @@ public sealed class ReuseIndexTests : IDisposable
                 new TrialData("images", test)
             )
             .Found!;
-        return _folder.Trained.CopyResults(_later, order, 1, reusable);
+        return _folder.Trained.CopyResults(_later, order, reusable);
     }
 
     private void Write(int step) => _folder.Write(_earlier, _trial, step);

@@ -4,7 +4,6 @@ using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Device = DivCo.Cluster.Devices.Device;
@@ -63,24 +62,6 @@ public sealed class ReuseSearchTests : IDisposable
 
         Assert.Equal((true, null), await _results.Find(State(run: 2), _own));
         Assert.Equal([_own.Id, _own.Id], _asked);
-    }
-
-    [Fact]
-    public async Task A_run_does_not_take_what_the_search_of_a_stopped_run_copied()
-    {
-        var data = new TaskCompletionSource<TrialData?>();
-        _data = _ => data.Task;
-        var search = _results.Find(State(run: 1), _own);
-        _time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Equal((false, null), await search);
-        data.SetResult(new TrialData("images", null));
-
-        var (_, results) = await _results.Find(State(run: 2), _own);
-        Assert.Equal([_own.Id, _own.Id], _asked);
-        new CheckpointFolder(_folder.Options.GetTrialFolders(_later).Checkpoints).Verify(
-            Assert.Single(results!.Checkpoints).Name,
-            TrialHash.Of(_trial)
-        );
     }
 
     [Fact]

@@ -44,23 +44,23 @@ internal sealed class TrainedFolder : IDisposable
     public ReuseIndex Trained { get; }
 
     /// <summary>Writes a checkpoint with its picture and sample metrics. It claims to be trained on the data set "images".</summary>
-    public WrittenCheckpoint Write(TrialId id, TrialSpec trial, int step, float weight = 0)
+    public WrittenCheckpoint Write(TrialId id, TrialSpec trial, int step, float weight = 0, uint epoch = 4)
     {
         var samples = Directory.CreateDirectory(Options.GetTrialFolders(id).Samples).FullName;
         File.WriteAllBytes(Path.Combine(samples, $"step-{step:D6}.png"), []);
         var metrics = new Dictionary<string, double> { [MetricNames.Diversity] = 1, [MetricNames.SampleVariance] = 1 };
-        return CheckpointFolder.AddSampleMetrics(WriteWeights(id, trial, step, weight), metrics);
+        return CheckpointFolder.AddSampleMetrics(WriteWeights(id, trial, step, weight, epoch), metrics);
     }
 
     public void Dispose() => _folder.Dispose();
 
-    private WrittenCheckpoint WriteWeights(TrialId id, TrialSpec trial, int step, float weight) =>
+    private WrittenCheckpoint WriteWeights(TrialId id, TrialSpec trial, int step, float weight, uint epoch) =>
         new CheckpointFolder(Options.GetTrialFolders(id).Checkpoints).Write(
             new TrainingSnapshot(step, [new TensorRecord("weight", [1], new float[] { step + weight })], []),
             new CheckpointFacts(
                 id.ToString(),
                 TrialHash.Of(trial),
-                4,
+                epoch,
                 Hardware,
                 new Dictionary<string, double>(),
                 TrialFile.Write(trial),

@@ -104,13 +104,13 @@ public sealed class TrialLifecycleTests
         Assert.False(TrialLifecycle.MayReuseResults(state with { StartedAt = DateTimeOffset.UnixEpoch }));
 
         var found = new Reusable(new TrialId("earlier", 3), 20, isWhole, [], null, []);
-        var taken = new ReusedResults(found, 1, [Specs.Checkpoint(20, 1)], null, []);
+        var taken = new ReusedResults(found, [Specs.Checkpoint(20, 1)], null, []);
         var decision = TrialLifecycle.Next(
             state,
             new TrialView(null, "", null, DateTimeOffset.UnixEpoch) { Reused = taken },
             QuorumTimeouts.Default
         );
-        Assert.Equal((phase, 1u, isWhole), (decision.State.Phase, decision.State.Quorum.Epoch, decision.LeavesPool));
+        Assert.Equal((phase, isWhole), (decision.State.Phase, decision.LeavesPool));
         Assert.True(decision.EndsTurn);
         Assert.Contains("earlier/3", decision.State.Reason, StringComparison.Ordinal);
         Assert.False(TrialLifecycle.MayReuseResults(decision.State));
@@ -282,48 +282,6 @@ public sealed class TrialLifecycleTests
         Assert.Equal(
             new TrialStatus("done", ""),
             TrialStatus.Create(state with { Phase = TrialPhase.Succeeded, Reason = "done" }, null, full, "")
-        );
-    }
-
-    [Fact]
-    public void Checkpoints_older_than_the_record_are_reused_and_its_epochs_start_after_theirs()
-    {
-        // The newest checkpoint, of step 30, comes from quorum epoch 3, a later set of workers that continued from step
-        // 20. The checkpoint of epoch 4 isn't part of this history, so it's left out. Epoch 7 has no usable checkpoint.
-        var found = new FoundCheckpoints(
-            7,
-            [
-                Specs.Checkpoint(10, 1),
-                Specs.Checkpoint(20, 1),
-                Specs.Checkpoint(30, 1, epoch: 3),
-                Specs.Checkpoint(15, 1, epoch: 4),
-            ]
-        );
-        var state = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1), found);
-        Assert.Equal(
-            ["step-000010-e1", "step-000020-e1", "step-000030-e3"],
-            state.Proposals.Select(entry => entry.Name)
-        );
-        Assert.Equal((7u, 8u), (state.Quorum.Epoch, state.FirstEpoch));
-
-        // A resumed trial keeps its record. But if the sweep's record was lost and the sweep was submitted again, the trial's old record is ignored.
-        Assert.Equal(
-            8u,
-            TrialLifecycle.ApplyOrder(state with { Phase = TrialPhase.Stopped }, Order(run: 2)).FirstEpoch
-        );
-        Assert.True(TrialLifecycle.IsOfThisRecord(state, Order(run: 2)));
-        var later = Order(run: 1) with { SubmittedAt = DateTimeOffset.UnixEpoch };
-        Assert.False(
-            TrialLifecycle.IsOfThisRecord(
-                state with
-                {
-                    Order = later,
-                },
-                later with
-                {
-                    SubmittedAt = DateTimeOffset.UnixEpoch.AddSeconds(1),
-                }
-            )
         );
     }
 

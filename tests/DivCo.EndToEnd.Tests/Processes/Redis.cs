@@ -71,7 +71,20 @@ internal sealed class Redis
         await StartAgain();
     }
 
-    /// <summary>Restarts Redis with the records that <see cref="RestartEmpty"/> removed.</summary>
+    /// <summary>Copies the records of the running server, for <see cref="RestoreBackup"/>.</summary>
+    public void BackUp()
+    {
+        _process.Send(Signal.Stop);
+        Directory.CreateDirectory(Files + ".backup");
+        foreach (var file in Directory.GetFiles(Files))
+        {
+            File.Copy(file, Path.Combine(Files + ".backup", Path.GetFileName(file)));
+        }
+
+        _process.Send(Signal.Continue);
+    }
+
+    /// <summary>Restarts Redis with the records that <see cref="RestartEmpty"/> removed or <see cref="BackUp"/> copied.</summary>
     public async Task RestoreBackup()
     {
         await Kill();

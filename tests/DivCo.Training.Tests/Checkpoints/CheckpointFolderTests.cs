@@ -142,7 +142,7 @@ public sealed class CheckpointFolderTests : IDisposable
             _checkpoints.Write(Samples.Snapshot(200), Samples.Facts())
         );
         Assert.Equal(CheckpointFault.Conflict, refused.Fault);
-        Assert.True(_checkpoints.Delete(first.Name));
+        Directory.Delete(first.Path, recursive: true);
         _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
         _checkpoints.Verify(first.Path, Samples.TrialHash);
     }
@@ -170,7 +170,7 @@ public sealed class CheckpointFolderTests : IDisposable
             Assert.Equal(second.ManifestSha256, other.LinkFrom(_checkpoints, first, own).ManifestSha256);
 
             CheckpointFolder left = deletesFirst ? other : _checkpoints;
-            Assert.True((deletesFirst ? _checkpoints : other).Delete(deletesFirst ? first.Name : second.Name));
+            Directory.Delete(deletesFirst ? first.Path : second.Path, recursive: true);
             string hash = deletesFirst ? "longer" : Samples.TrialHash;
             WrittenCheckpoint found = left.Find(left.ListNames().Single(), hash);
             left.Verify(found.Name, hash);
@@ -188,7 +188,7 @@ public sealed class CheckpointFolderTests : IDisposable
         WrittenCheckpoint first = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
         File.WriteAllText(Path.Combine(first.Path, "weights.safetensors"), "damaged");
         var damaged = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
-        Assert.True(_checkpoints.Delete(first.Name));
+        Directory.Delete(first.Path, recursive: true);
         var missing = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
         Assert.Equal((CheckpointFault.Damaged, CheckpointFault.Missing), (damaged.Fault, missing.Fault));
         Assert.Empty(Directory.GetFileSystemEntries(other.Root));
@@ -211,15 +211,6 @@ public sealed class CheckpointFolderTests : IDisposable
         );
     }
 
-    [Fact]
-    public void A_checkpoint_is_deleted_once_and_repeated_deletion_is_harmless()
-    {
-        WrittenCheckpoint written = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
-        Assert.True(_checkpoints.Delete(written.Name));
-        Assert.False(_checkpoints.Delete(written.Name));
-        Assert.Empty(Directory.GetFileSystemEntries(_checkpoints.Root));
-    }
-
     [Theory]
     [InlineData("..")]
     [InlineData("../step-000200-e8")]
@@ -232,19 +223,16 @@ public sealed class CheckpointFolderTests : IDisposable
     [InlineData("step-9999999999-e8")]
     [InlineData("step-٠٠٠٢٠٠-e8")]
     [InlineData("")]
-    public void Only_the_name_of_a_checkpoint_can_be_deleted(string name)
-    {
+    public void Other_spellings_are_not_names_of_checkpoints(string name) =>
         Assert.False(CheckpointName.TryParse(name, out _, out _));
-        Assert.Throws<ArgumentException>(() => _checkpoints.Delete(name));
-    }
 
     [Fact]
     public void Files_of_a_killed_writer_are_removed_and_those_of_a_running_one_are_not()
     {
         WrittenCheckpoint kept = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
-        string torn = Made(".writing-step-000400-e8-a", "weights.safetensors", "manifest.json");
-        string empty = Made(".writing-step-000400-e8-b");
-        string deleting = Made(".deleting-c", "manifest.json");
+        string torn = Made($".writing-step-000400-e8-{Guid.NewGuid():N}", "weights.safetensors", "manifest.json");
+        string empty = Made($".writing-step-000400-e8-{Guid.NewGuid():N}");
+        string deleting = Made($".deleting-{Guid.NewGuid():N}", "manifest.json");
         string foreign = Made("notes", "todo.txt");
         string alive = Made(".writing-step-000600-e9-d", "weights.safetensors");
         File.WriteAllText(torn + ".lock", "");

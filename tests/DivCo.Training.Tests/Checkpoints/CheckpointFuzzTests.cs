@@ -73,7 +73,11 @@ public sealed class CheckpointFuzzTests : IDisposable
         for (int bit = 0; bit < manifest.Length * 8; bit++)
         {
             manifest[bit / 8] ^= (byte)(1 << (bit % 8));
-            Assert.Throws<InvalidDataException>(() => CheckpointManifest.Decode(manifest));
+            Assert.True(
+                Record.Exception(() => CheckpointManifest.Decode(manifest))
+                    is InvalidDataException
+                        or NotSupportedException
+            );
             manifest[bit / 8] ^= (byte)(1 << (bit % 8));
         }
     }

@@ -42,7 +42,7 @@ public sealed class StorageFailureTests
     }
 
     [Fact]
-    public void A_read_only_disk_is_reported_for_writing_and_deleting_and_can_be_read()
+    public void A_read_only_disk_is_reported_for_writing_and_can_be_read()
     {
         using var disk = SmallDisk.Mount();
         var checkpoints = new CheckpointFolder(disk.Path);
@@ -51,10 +51,6 @@ public sealed class StorageFailureTests
         Assert.Equal(
             CheckpointFault.Storage,
             Assert.Throws<CheckpointException>(() => checkpoints.Write(Samples.Snapshot(200), Samples.Facts())).Fault
-        );
-        Assert.Equal(
-            CheckpointFault.Storage,
-            Assert.Throws<CheckpointException>(() => checkpoints.Delete(first.Name)).Fault
         );
         checkpoints.RemoveUnfinished();
         Samples.AssertSame(Samples.Snapshot(100), checkpoints.Load(first.Path, Samples.TrialHash));

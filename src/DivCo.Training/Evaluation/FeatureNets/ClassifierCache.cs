@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Torch;
@@ -199,7 +200,7 @@ internal sealed class ClassifierCache(string folder, ComputeDevice device, int s
     {
         try
         {
-            File.Delete(path);
+            Deletion.Delete(new WorkingFile(path));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

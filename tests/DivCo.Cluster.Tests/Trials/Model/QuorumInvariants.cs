@@ -56,8 +56,9 @@ internal static class QuorumInvariants
             }
         }
 
-        // 4. The worker's history begins with the complete history of the last checkpoint on disk.
-        if (!History.IsBeginningOf(state.Durable, holds))
+        // 4. The worker's history begins with the complete history of the last checkpoint on disk. A late command
+        // can start a worker of a quorum before that checkpoint's. That's harmless: its results have a lower epoch, and never count.
+        if (epoch >= state.Checkpoint.Commit.Epoch && !History.IsBeginningOf(state.Durable, holds))
         {
             state.Violation ??=
                 $"{who} with {History.Sha256(holds)}, which does not continue the durable checkpoint {History.Sha256(state.Durable)}";

@@ -1,0 +1,59 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>
+/// Pure functions for trials that have checkpoints on disk, but are missing in both the sweep's record and its decisions.jsonl.
+/// The search might choose other settings this time, so such a trial gets the settings that its checkpoints were trained with.
+/// </summary>
+internal static class TrialAdoption
+{
+    /// <summary>Creates the sweep's next trial from the settings in its folder.</summary>
+    /// <param name="drawn">The trial that the sweep would create otherwise. Null if there is none.</param>
+    /// <returns><paramref name="drawn"/> if that has the same settings.</returns>
+    public static TrialRecord Adopt(CoordinatorState state, TrialSpec found, TrialRecord? drawn)
+    {
+        var spec = state.Spec!;
+        if (drawn is not null && SweepPlan.Resolve(spec, drawn).Equals(found))
+        {
+            return drawn;
+        }
+
+        // Besides the searched values, a trial can have its own seed, steps and origin.
+        var trial = TrialSearch.CreateTrial(
+            state.Trials.Count,
+            Select(found, spec.Parameters.Keys),
+            "found in the results folder"
+        );
+        var resolved = SweepPlan.Resolve(spec, trial);
+        var own = ParameterPath.All.Where(path =>
+            !Equals(ParameterPath.Get(found, path), ParameterPath.Get(resolved, path))
+        );
+        return trial with
+        {
+            Parameters = Select(found, spec.Parameters.Keys.Union(own)),
+            IsOwn = state.Trials.Count - TrialList.From(state.Trials).OwnCount >= spec.Limits.MaxTrials,
+        };
+    }
+
+    private static Struct Select(TrialSpec trial, IEnumerable<string> paths)
+    {
+        var selected = new Struct();
+        foreach (var path in paths)
+        {
+            if (ParameterPath.Get(trial, path) is { } value)
+            {
+                selected.Fields[path] = value switch
+                {
+                    string text => Value.ForString(text),
+                    bool truth => Value.ForBool(truth),
+                    _ => Value.ForNumber(Convert.ToDouble(value, provider: null)),
+                };
+            }
+        }
+
+        return selected;
+    }
+}

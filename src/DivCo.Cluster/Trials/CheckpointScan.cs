@@ -1,0 +1,122 @@
+using DivCo.Cluster.Options;
+using DivCo.Training.Checkpoints;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>The content of a trial's checkpoint folder.</summary>
+/// <param name="HighestEpoch">Highest quorum epoch in the names of the checkpoints, including unusable ones. 0 if there are none.</param>
+/// <param name="Intact">The newest intact checkpoint of the trial, and all others that are at least as new as those in its record.</param>
+/// <param name="Unusable">Checkpoints that would be among them, but can't be used.</param>
+internal sealed record FoundCheckpoints(
+    uint HighestEpoch,
+    IReadOnlyList<CheckpointEntry> Intact,
+    IReadOnlyList<UnusableCheckpoint> Unusable
+)
+{
+    /// <summary>Reads a folder's checkpoints from the newest to the oldest, and stops when the others don't matter.</summary>
+    /// <param name="known">The checkpoints in the trial's record.</param>
+    /// <param name="read">Reads a checkpoint by its name. Throws a <see cref="CheckpointException"/> if it can't be used.</param>
+    public static FoundCheckpoints Read(
+        IEnumerable<string> names,
+        IEnumerable<CheckpointEntry> known,
+        Func<string, CheckpointEntry> read
+    )
+    {
+        var newestKnown = known.Select(entry => (entry.Epoch, entry.Step)).DefaultIfEmpty().Max();
+        var newestFirst = names.OrderByDescending(Locate).ToList();
+        var (intact, unusable) = (new List<CheckpointEntry>(), new List<UnusableCheckpoint>());
+        foreach (
+            var name in newestFirst.TakeWhile(name => intact.Count == 0 || Locate(name).CompareTo(newestKnown) >= 0)
+        )
+        {
+            try
+            {
+                intact.Add(read(name));
+            }
+            catch (CheckpointException e)
+            {
+                unusable.Add(new UnusableCheckpoint(name, e.Fault, Describe(name, e)));
+            }
+        }
+
+        return new FoundCheckpoints(newestFirst.Select(name => Locate(name).Epoch).FirstOrDefault(), intact, unusable);
+    }
+
+    internal static (uint Epoch, int Step) Locate(string name) =>
+        CheckpointName.TryParse(name, out var step, out var epoch) ? (epoch, step) : default;
+
+    private static string Describe(string name, CheckpointException e) =>
+        Path.GetFileName(e.File) == name
+            ? $"is not used: {e.Reason}"
+            : $"is not used: {Path.GetFileName(e.File)}: {e.Reason}";
+}
+
+/// <param name="Reason">Text that follows the name in a message.</param>
+internal sealed record UnusableCheckpoint(string Name, CheckpointFault Fault, string Reason);
+
+/// <summary>Reader of one trial's checkpoint folder. A waiting trial asks every second, so the bytes are only verified again after a change.</summary>
+internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time)
+{
+    private readonly CheckpointFolder _folder = new(folders.Checkpoints, time);
+    private (string Key, FoundCheckpoints Found)? _last;
+
+    /// <summary>Message for users that names the checkpoints that the last scan couldn't use, and the reasons. Empty if there are none.</summary>
+    public string Warning =>
+        string.Concat((_last?.Found.Unusable ?? []).Select(one => $"; {one.Name} {one.Reason}").Take(3));
+
+    /// <exception cref="IOException">The folder can't be listed, or old checkpoints can't be set aside.</exception>
+    public FoundCheckpoints Read(TrialState state)
+    {
+        SetAside(state);
+        var (order, names) = (state.Order!, _folder.ListNames());
+        var key = $"{order.TrialHash} {order.Run} {state.Quorum.Epoch} {string.Join(' ', names)}";
+        if (_last is not { } last || last.Key != key || last.Found.Unusable.Any(IsTemporary))
+        {
+            var found = FoundCheckpoints.Read(names, state.GetKnownCheckpoints(), name =>
+                CheckpointEntry.From(_folder.FindIntact(name, order.TrialHash))
+            );
+            _last = (key, found);
+        }
+
+        return _last.Value.Found;
+
+        static bool IsTemporary(UnusableCheckpoint one) => one.Fault == CheckpointFault.Storage;
+    }
+
+    /// <summary>
+    /// Moves the results of a training that a user has replaced with --fresh to a folder beside the new ones. The
+    /// checkpoints go last, so that the next call completes the work if a crash interrupts this one.
+    /// </summary>
+    private void SetAside(TrialState state)
+    {
+        var replaced = _folder
+            .ListNames()
+            .Where(name => state.IsReplaced(FoundCheckpoints.Locate(name).Epoch))
+            .ToList();
+        if (replaced.Count == 0)
+        {
+            return;
+        }
+
+        var aside = folders.GetReplaced(state.FirstEpoch);
+        if (!Directory.Exists(aside.Checkpoints))
+        {
+            Directory.CreateDirectory(aside.Root);
+            if (File.Exists(folders.Metrics))
+            {
+                File.Copy(folders.Metrics, aside.Metrics, overwrite: true);
+            }
+
+            if (Directory.Exists(folders.Samples) && !Directory.Exists(aside.Samples))
+            {
+                Directory.Move(folders.Samples, aside.Samples);
+            }
+
+            Directory.CreateDirectory(aside.Checkpoints);
+        }
+
+        replaced.ForEach(name =>
+            Directory.Move(Path.Combine(folders.Checkpoints, name), Path.Combine(aside.Checkpoints, name))
+        );
+    }
+}

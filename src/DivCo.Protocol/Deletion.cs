@@ -1,0 +1,142 @@
+using System.Text.RegularExpressions;
+
+namespace DivCo.Protocol;
+
+/// <summary>
+/// The only code that deletes files; the build forbids File.Delete and Directory.Delete everywhere else. A caller says what it wants
+/// to delete and why, and <see cref="Decide"/> allows or refuses it.
+/// </summary>
+public static partial class Deletion
+{
+    /// <summary>Start of the name of a checkpoint that is being deleted. No reader looks for such folders.</summary>
+    public const string Prefix = ".deleting-";
+
+    /// <summary>Decides whether something may be deleted. Doesn't touch the disk.</summary>
+    public static DeletionDecision Decide(DeletionRequest request) =>
+        request switch
+        {
+            OldCheckpoint { IsKept: true } => new(false, "its sweep keeps it"),
+            OldCheckpoint { Later: null } => new(false, "the trial has no intact checkpoint to replace it"),
+            OldCheckpoint { Own: var own, Later: { } later } when !later.IsAfter(own) => new(
+                false,
+                $"the trial's newest checkpoint, of step {later.Step} in epoch {later.Epoch}, isn't later"
+            ),
+            OldCheckpoint { Own: var own, Later: { } later } when !later.Continues(own) => new(
+                false,
+                "the trial's newest checkpoint belongs to another training"
+            ),
+            OldCheckpoint => new(true, "the keep rules dropped it, and a later checkpoint is durable"),
+            SweepEntry file when SweepLayout().IsMatch(Path.GetRelativePath(file.Sweep, file.Path)) => new(
+                true,
+                "a user deletes its sweep"
+            ),
+            WorkingFile file when CheckpointFile().IsMatch(file.Path) => new(false, "it's part of a checkpoint"),
+            WorkingFile => new(true, "it has no results"),
+            WorkingFolder folder when TemporaryName().IsMatch(Path.GetFileName(folder.Path)) => new(
+                true,
+                "it's temporary"
+            ),
+            _ => new(false, "divco didn't write it"),
+        };
+
+    /// <summary>Deletes something if <see cref="Decide"/> allows it. Does nothing if it doesn't exist. Never follows a link.</summary>
+    /// <exception cref="IOException">The file system reported an error.</exception>
+    /// <exception cref="UnauthorizedAccessException">This user may not delete it.</exception>
+    public static DeletionDecision Delete(DeletionRequest request)
+    {
+        var decision = Decide(request);
+        if (!decision.IsAllowed || !Path.Exists(request.Path))
+        {
+            return decision;
+        }
+
+#pragma warning disable RS0030
+        switch (request)
+        {
+            case OldCheckpoint:
+                // Rename the folder first, so that nobody sees a partly deleted checkpoint, even after a crash.
+                var renamed = Path.Combine(Path.GetDirectoryName(request.Path)!, $"{Prefix}{Guid.NewGuid():N}");
+                Directory.Move(request.Path, renamed);
+                Directory.Delete(renamed, recursive: true);
+                break;
+            case WorkingFolder:
+                Directory.Delete(request.Path, recursive: true);
+                break;
+            case SweepEntry when IsRealFolder(request.Path):
+                Directory.Delete(request.Path, recursive: false);
+                break;
+            default:
+                File.Delete(request.Path);
+                break;
+        }
+#pragma warning restore RS0030
+
+        return decision;
+    }
+
+    /// <summary>Returns true if a path is a folder, and not a link to one.</summary>
+    internal static bool IsRealFolder(string path) => new DirectoryInfo(path) is { Exists: true, LinkTarget: null };
+
+    /// <summary>Everything that divco writes into a sweep's folder, by its path there. The folder itself is ".".</summary>
+    [GeneratedRegex(
+        """
+            \A( \.
+              | (spec\.yaml | sweep\.json | trials\.csv | optuna\.log | history\.parquet | decisions\.jsonl) (\.next | \.deleting | \.old-\d+)?
+              | datasets (/(places | [0-9a-f]{16})\.json (\.[0-9a-f]{32})?)?
+              | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
+              | trials (/\d+ (/replaced-e\d+)? (
+                    /(metrics\.jsonl | parameters\.json) (\.next)?
+                  | /logs (/[^/]+\.jsonl)?
+                  | /samples (/step-\d+\.png (\.tmp)?)?
+                  | /checkpoints (
+                        /step-\d+-e\d+ (/(weights\.safetensors | optimizer\.safetensors | [0-9a-f]{64}\.pt2 | (manifest|trial|figures|samples)\.json (\.next)?))?
+                      | /\.(writing|deleting)-.+
+                    )?
+                )? )?
+            )\z
+            """,
+        RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex SweepLayout();
+
+    [GeneratedRegex(@"/step-\d+-e\d+/[^/]+(?<!\.next)\z")]
+    private static partial Regex CheckpointFile();
+
+    /// <summary>A name with a GUID, or one that Directory.CreateTempSubdirectory made for us.</summary>
+    [GeneratedRegex(@"[0-9a-f]{32}|\Adivco-[a-z]+-\w{6}\z")]
+    private static partial Regex TemporaryName();
+}
+
+/// <param name="Reason">Why, as the end of a sentence about the file.</param>
+public sealed record DeletionDecision(bool IsAllowed, string Reason);
+
+/// <summary>Something to delete, with the facts that <see cref="Deletion.Decide"/> needs.</summary>
+public abstract record DeletionRequest(string Path);
+
+/// <summary>A file of divco's own bookkeeping: a lock, an unfinished write, an entry of a cache, or an old version of a record.</summary>
+public sealed record WorkingFile(string Path) : DeletionRequest(Path);
+
+/// <summary>A folder with a random name that divco created for work in progress.</summary>
+public sealed record WorkingFolder(string Path) : DeletionRequest(Path);
+
+/// <summary>A file or an empty folder of a sweep that a user deletes.</summary>
+/// <param name="Sweep">The sweep's folder.</param>
+public sealed record SweepEntry(string Sweep, string Path) : DeletionRequest(Path);
+
+/// <summary>A checkpoint that a sweep has dropped.</summary>
+/// <param name="Later">The newest checkpoint that the trial keeps, after all its bytes were verified on disk. Null if that failed.</param>
+/// <param name="IsKept">True if the sweep lists the checkpoint again, or if another trial will start from it.</param>
+public sealed record OldCheckpoint(string Path, TrainedState Own, TrainedState? Later, bool IsKept)
+    : DeletionRequest(Path);
+
+/// <summary>The place of a checkpoint among those of its trial.</summary>
+/// <param name="IsInexact">True if the training has moved to another hardware class or arithmetic on its way here.</param>
+public sealed record TrainedState(int Step, uint Epoch, string HardwareClass, int Arithmetic, bool IsInexact)
+{
+    /// <summary>Returns true if this state has at least the other one's steps, and doesn't come from a stale worker.</summary>
+    internal bool IsAfter(TrainedState other) =>
+        Step >= other.Step && Epoch >= other.Epoch && (Step, Epoch) != (other.Step, other.Epoch);
+
+    internal bool Continues(TrainedState other) =>
+        IsInexact || (HardwareClass == other.HardwareClass && Arithmetic == other.Arithmetic);
+}

@@ -1,0 +1,101 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Protocol;
+
+/// <summary>The folder of one sweep in the results. Its spec.yaml has the complete spec, and shows that the folder belongs to a sweep.</summary>
+public sealed class SweepFolder(string path)
+{
+    public const string SpecName = "spec.yaml";
+
+    private const string Next = ".next";
+
+    public string SpecPath => Path.Combine(path, SpecName);
+
+    /// <summary>True if a deletion has begun, but hasn't ended.</summary>
+    public bool IsBeingDeleted => File.Exists(Marker);
+
+    /// <summary>The new name of spec.yaml during a deletion. Renaming works even if the disk is full.</summary>
+    private string Marker => SpecPath + ".deleting";
+
+    /// <summary>
+    /// Returns why a new sweep can't use this folder. Null if the folder is missing or empty, or has a sweep with the same spec. The
+    /// cluster may not know that sweep, because its records were lost or belong to another cluster.
+    /// </summary>
+    public string? FindRefusal(SweepSpec spec)
+    {
+        if (File.Exists(SpecPath))
+        {
+            return File.ReadAllText(SpecPath) == SweepDocument.Write(spec)
+                ? null
+                : $"{path} has a sweep with another spec ({SpecPath})";
+        }
+
+        var isTaken =
+            File.Exists(path)
+            || (
+                Directory.Exists(path) && Directory.EnumerateFileSystemEntries(path).Any(one => one != SpecPath + Next)
+            );
+        return isTaken ? $"{path} exists and has files that don't belong to a sweep" : null;
+    }
+
+    public async Task WriteSpec(SweepSpec spec)
+    {
+        Directory.CreateDirectory(path);
+        await File.WriteAllTextAsync(SpecPath + Next, SweepDocument.Write(spec));
+        File.Move(SpecPath + Next, SpecPath, overwrite: true);
+    }
+
+    /// <summary>
+    /// Deletes the sweep's results. From the first step on, <see cref="IsBeingDeleted"/> is true, so that
+    /// whoever finds the folder after a crash can finish the work. Call <see cref="EndDeletion"/> afterwards.
+    /// </summary>
+    public void BeginDeletion()
+    {
+        if (File.Exists(SpecPath))
+        {
+            File.Move(SpecPath, Marker, overwrite: true);
+        }
+
+        // Readers without a server rely on the summary, so it must go before the checkpoints that it lists.
+        Deletion.Delete(new SweepEntry(path, Path.Combine(path, "sweep.json")));
+        DeleteEntries(path);
+    }
+
+    /// <summary>Removes the folder, unless it has files that divco didn't write.</summary>
+    /// <returns>The paths of those files, which stay.</returns>
+    public IReadOnlyList<string> EndDeletion()
+    {
+        Deletion.Delete(new SweepEntry(path, Marker));
+        var kept = DeleteEntries(path);
+        if (kept.Count == 0)
+        {
+            Deletion.Delete(new SweepEntry(path, path));
+        }
+
+        return kept;
+    }
+
+    /// <returns>The entries that stay.</returns>
+    private List<string> DeleteEntries(string folder)
+    {
+        List<string> kept = [];
+        foreach (var entry in Directory.Exists(folder) ? Directory.GetFileSystemEntries(folder) : [])
+        {
+            var request = new SweepEntry(path, entry);
+            if (entry == Marker || !Deletion.Decide(request).IsAllowed)
+            {
+                kept.Add(entry);
+            }
+            else if (Deletion.IsRealFolder(entry) && DeleteEntries(entry) is { Count: > 0 } inside)
+            {
+                kept.AddRange(inside);
+            }
+            else
+            {
+                Deletion.Delete(request);
+            }
+        }
+
+        return kept;
+    }
+}

@@ -1,0 +1,92 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Protocol.Tests;
+
+public sealed class DeletionTests : IDisposable
+{
+    private static readonly TrainedState _old = new(Step: 100, Epoch: 2, "cpu", Arithmetic: 3, IsInexact: false);
+
+    private readonly string _root = Directory.CreateTempSubdirectory("deletion").FullName;
+
+    [Theory]
+    [InlineData(110, 2u, "cpu", 3, false, true)]
+    [InlineData(100, 3u, "cpu", 3, false, true)]
+    [InlineData(110, 3u, "gpu", 4, true, true)]
+    [InlineData(100, 2u, "cpu", 3, false, false)] // the checkpoint itself
+    [InlineData(99, 3u, "cpu", 3, false, false)] // the trial went back
+    [InlineData(110, 1u, "cpu", 3, false, false)] // a stale worker
+    [InlineData(110, 3u, "gpu", 3, false, false)]
+    [InlineData(110, 3u, "cpu", 4, false, false)]
+    public void A_checkpoint_goes_only_after_a_later_one_of_its_training(
+        int step,
+        uint epoch,
+        string hardware,
+        int arithmetic,
+        bool isInexact,
+        bool isDeleted
+    )
+    {
+        var folder = Path.GetDirectoryName(Create("step-000100-e2/weights.safetensors"))!;
+        var later = new TrainedState(step, epoch, hardware, arithmetic, isInexact);
+        Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, later, IsKept: true)).IsAllowed);
+        Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, Later: null, IsKept: false)).IsAllowed);
+        Deletion.Delete(new OldCheckpoint(folder, _old, later, IsKept: false));
+        Assert.Equal(isDeleted ? [] : [folder], Directory.GetFileSystemEntries(_root));
+    }
+
+    [Fact]
+    public void Results_do_not_pass_as_working_files()
+    {
+        var weights = Create("step-000100-e2/weights.safetensors");
+        Deletion.Delete(new WorkingFile(weights));
+        Deletion.Delete(new WorkingFolder(Path.GetDirectoryName(weights)!));
+        Deletion.Delete(new WorkingFolder(_root));
+        Assert.True(File.Exists(weights));
+    }
+
+    [Fact]
+    public void Deleting_a_sweep_keeps_other_files_and_follows_no_link()
+    {
+        string[] others =
+        [
+            Create("elsewhere/step-000001.png"),
+            Create("s/notes.txt"),
+            Create("s/trials/0/checkpoints/step-000010-e1/mine.onnx"),
+            Create("s/trials/0/samples/best.png"),
+            Create("s/trials/cats/1.png"),
+        ];
+        Create("s/spec.yaml");
+        Create("s/trials/0/checkpoints/step-000010-e1/weights.safetensors");
+        Create("s/trials/1/replaced-e2/checkpoints/step-000010-e1/manifest.json");
+        Directory.CreateSymbolicLink(Path.Combine(_root, "s/trials/1/samples"), Path.Combine(_root, "elsewhere"));
+        var folder = new SweepFolder(Path.Combine(_root, "s"));
+
+        folder.BeginDeletion();
+        Assert.True(folder.IsBeingDeleted);
+        Assert.Equal(4, folder.EndDeletion().Count);
+        Assert.Equal(others, Directory.GetFiles(_root, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal));
+        Assert.False(Directory.Exists(Path.Combine(_root, "s/trials/1")));
+    }
+
+    [Fact]
+    public async Task A_sweep_takes_only_an_empty_folder_or_its_own()
+    {
+        var (spec, folder) = (new SweepSpec { Name = "one" }, new SweepFolder(Path.Combine(_root, "s")));
+        Assert.Null(folder.FindRefusal(spec));
+        await folder.WriteSpec(spec);
+        Assert.Null(folder.FindRefusal(spec));
+        Assert.NotNull(folder.FindRefusal(new SweepSpec { Name = "other" }));
+        Assert.NotNull(new SweepFolder(Path.GetDirectoryName(Create("photos/.hidden"))!).FindRefusal(spec));
+        Assert.NotNull(new SweepFolder(Create("file")).FindRefusal(spec));
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    private string Create(string name)
+    {
+        var path = Path.Combine(_root, name);
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        File.WriteAllText(path, name);
+        return path;
+    }
+}
