@@ -38,6 +38,36 @@ public static partial class SweepDocument
         return yaml.Append('\n').ToString();
     }
 
+    /// <summary>Names the first field in which a spec differs from a file that <see cref="Write"/> has made.</summary>
+    public static string DescribeDifference(string file, SweepSpec spec)
+    {
+        var (old, given) = (ListFields(file), ListFields(Write(spec)));
+        var field = given
+            .Keys.Union(old.Keys)
+            .FirstOrDefault(path => old.GetValueOrDefault(path) != given.GetValueOrDefault(path));
+        return field is null
+            ? "its layout was changed"
+            : $"{field} is {old.GetValueOrDefault(field, "absent")} there, not {given.GetValueOrDefault(field, "absent")}";
+    }
+
+    /// <summary>Returns the values of a written file by their paths, such as spec.trial.steps.</summary>
+    private static Dictionary<string, string> ListFields(string file)
+    {
+        Dictionary<string, string> fields = [];
+        List<string> path = [];
+        foreach (var line in file.Split('\n'))
+        {
+            var parts = line.Split(':', 2, StringSplitOptions.TrimEntries);
+            path = [.. path.Take((line.Length - line.TrimStart().Length) / 2), parts[0]];
+            if (parts is [_, { Length: > 0 } value])
+            {
+                fields[string.Join('.', path)] = value;
+            }
+        }
+
+        return fields;
+    }
+
     private static void Append(StringBuilder yaml, IMessage message, int indent)
     {
         var empty = true;

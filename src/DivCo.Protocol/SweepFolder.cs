@@ -25,9 +25,10 @@ public sealed class SweepFolder(string path)
     {
         if (File.Exists(SpecPath))
         {
-            return File.ReadAllText(SpecPath) == SweepDocument.Write(spec)
+            var stored = File.ReadAllText(SpecPath);
+            return stored == SweepDocument.Write(spec)
                 ? null
-                : $"{path} has a sweep with another spec ({SpecPath})";
+                : $"{path} has a sweep with another spec ({SpecPath}): {SweepDocument.DescribeDifference(stored, spec)}";
         }
 
         var isTaken =

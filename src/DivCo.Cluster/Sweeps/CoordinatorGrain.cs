@@ -78,7 +78,9 @@ internal sealed class CoordinatorGrain(
     {
         if (State.Spec is not null)
         {
-            return State.Spec.Equals(spec) ? null : $"sweep {Id} exists with another spec ({Folder.SpecPath})";
+            return State.Spec.Equals(spec)
+                ? null
+                : $"sweep {Id} exists with another spec ({Folder.SpecPath}): {SweepDocument.DescribeDifference(SweepDocument.Write(State.Spec), spec)}";
         }
 
         if (

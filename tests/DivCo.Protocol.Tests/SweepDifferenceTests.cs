@@ -1,0 +1,23 @@
+using DivCo.Protocol.Rules;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Protocol.Tests;
+
+public sealed class SweepDifferenceTests
+{
+    [Theory]
+    [InlineData("checkpoint.every", "7")]
+    [InlineData("r1", "3")]
+    [InlineData("steps", "77")]
+    public void The_refusal_of_another_spec_names_the_field_that_differs(string field, string value)
+    {
+        var stored = SweepDefaults.Apply(new SweepSpec { Name = "x", Trial = new TrialSpec() });
+        var given = new SweepSpec(stored)
+        {
+            Trial = ParameterPath.With(stored.Trial, [new(field, ParameterPath.ParseValue(value))]),
+        };
+        var difference = SweepDocument.DescribeDifference(SweepDocument.Write(stored), given);
+        Assert.StartsWith($"spec.trial.{field} ", difference, StringComparison.Ordinal);
+        Assert.EndsWith($" {value}", difference, StringComparison.Ordinal);
+    }
+}
