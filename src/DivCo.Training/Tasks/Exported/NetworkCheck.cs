@@ -116,7 +116,7 @@ public static class NetworkCheck
             ),
         ];
         statistics = statistics with { Masks = masks.Length == 0 ? null : masks };
-        var outputs = network.Call(parameters.Leaves, statistics, inputs);
+        var outputs = CallWithoutWrites(network, parameters, statistics, inputs);
         if (statistics.Result is { } changes && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0])
         {
             throw new ExportedNetworkException(
@@ -185,6 +185,32 @@ public static class NetworkCheck
         {
             throw new ExportedNetworkException(
                 "no gradient reaches its parameters; export it without torch.no_grad() and detach()"
+            );
+        }
+    }
+
+    /// <summary>Calls a network, and refuses it if it writes to its parameters.</summary>
+    private static Tensor[] CallWithoutWrites(
+        ExportedNetwork network,
+        FlatTensors parameters,
+        CallBuffers statistics,
+        Tensor[] inputs
+    )
+    {
+        // The gradient of this sum needs every parameter. So autograd notices any write, even one that leaves the values as they are.
+        var factor = CreateInput([1]).requires_grad_();
+        var sum = stack([factor.sum(), .. parameters.Leaves.Values.Select(leaf => factor.mul(leaf).sum())]).sum();
+        var outputs = network.Call(parameters.Leaves, statistics, inputs);
+        try
+        {
+            autograd.backward(sum, inputs: [factor]);
+            return outputs;
+        }
+        catch (ExternalException e)
+        {
+            throw new ExportedNetworkException(
+                "it changes its own parameters in forward, but only the optimizer may change them; compute with a changed copy instead, such as weight.clamp(-0.01, 0.01), or keep the tensor in a buffer",
+                e
             );
         }
     }

@@ -447,9 +447,7 @@ internal sealed partial class TorchScriptWriter
     }
 
     private static string Identifier(string name) =>
-        Plain().IsMatch(name) && !name.Contains(' ', StringComparison.Ordinal)
-            ? name
-            : throw new UnknownArgumentException($"an argument {Quote(name)}");
+        Word().IsMatch(name) ? name : throw new UnknownArgumentException($"an argument {Quote(name)}");
 
     /// <summary>
     /// Returns the position of the argument that tells a norm to use the statistics of the current batch instead of its running statistics. -1 if the
@@ -508,6 +506,9 @@ internal sealed partial class TorchScriptWriter
 
     [GeneratedRegex(@"\A[A-Za-z0-9_ ,.>-]{0,60}\z")]
     private static partial Regex Plain();
+
+    [GeneratedRegex(@"\A[A-Za-z_][A-Za-z0-9_]{0,59}\z")]
+    private static partial Regex Word();
 
     [GeneratedRegex("""File "(?<file>[^"\n]*)", line (?<line>[0-9]{1,9}), in [^\n]*\n(?<code>[^\n]*)""")]
     private static partial Regex Frame();

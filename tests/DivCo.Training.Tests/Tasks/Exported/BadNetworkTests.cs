@@ -96,6 +96,44 @@ public sealed class BadNetworkTests
     public void A_changed_file_is_refused(string text, string other, string reason) =>
         Refused(reason, () => ExportedNetworks.Open(ExportedNetworks.With("generator.pt2", text, other)));
 
+    [Theory]
+    [InlineData("v0.grad,other")]
+    [InlineData("a>b")]
+    [InlineData("a-b")]
+    [InlineData("")]
+    public void The_name_of_a_keyword_argument_must_be_one_word(string name)
+    {
+        const string Call = """{"target": "torch.ops.aten.tanh.default", "inputs": [""";
+        var argument = $$"""{"name": "{{name}}", "arg": {"as_int": 1}, "kind": 2}, """;
+        Refused("with an argument", () =>
+            ExportedNetworks.Open(ExportedNetworks.With("generator.pt2", Call, Call + argument))
+        );
+    }
+
+    [Fact]
+    public void A_network_that_clips_its_weights_is_refused_even_if_all_are_within_the_bounds()
+    {
+        const string Clip = """
+            "nodes": [
+            {"target": "torch.ops.aten.detach.default", "outputs": [{"as_tensor": {"name": "data"}}],
+             "inputs": [{"name": "self", "arg": {"as_tensor": {"name": "p_net_0_weight"}}, "kind": 1}]},
+            {"target": "torch.ops.aten.clamp_.default", "outputs": [{"as_tensor": {"name": "clipped"}}],
+             "inputs": [{"name": "self", "arg": {"as_tensor": {"name": "data"}}, "kind": 1},
+                        {"name": "min", "arg": {"as_float": -100.0}, "kind": 1}]},
+            """;
+        using var file = ExportedNetworks.With("generator.pt2", "\"nodes\": [", Clip);
+        var path = Path.GetTempFileName();
+        try
+        {
+            File.WriteAllBytes(path, file.ToArray());
+            Refused("changes its own parameters", () => NetworkCheck.Run(path));
+        }
+        finally
+        {
+            File.Delete(path);
+        }
+    }
+
     [Fact]
     public void All_unsupported_calls_are_named_at_once()
     {
