@@ -173,10 +173,12 @@ internal sealed class DevicePoolGrain(
             );
         }
 
-        // After a crash, a trial's grain is inactive until somebody calls it. Without this call, its lease could expire first.
-        foreach (var lease in state.State.Leases.Values.Where(_liveness.IsLate))
+        // After a crash, grains are inactive until somebody calls them, and their leases could expire first.
+        // Call the sweep and not the trial, because the trials of a deleted sweep must stay inactive.
+        var late = state.State.Leases.Values.Where(_liveness.IsLate);
+        foreach (var sweep in late.Select(lease => WaitingTrial.SweepOf(lease.TrialId)).Distinct())
         {
-            GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();
+            GrainFactory.GetGrain<ISweepOfLease>(sweep).Activate().Ignore();
         }
 
         var over = state

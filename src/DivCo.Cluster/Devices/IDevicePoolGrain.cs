@@ -47,6 +47,14 @@ public interface ILeaseHolder : IGrainWithStringKey
     Task Notify();
 }
 
+/// <summary>The sweep of a trial that holds devices. The key is the sweep's id.</summary>
+public interface ISweepOfLease : IGrainWithStringKey
+{
+    /// <summary>Activates the sweep's grain, which then activates the grains of its live trials.</summary>
+    [OneWay]
+    Task Activate();
+}
+
 /// <summary>A device and the trial that leases it. The trial is null if the device is free.</summary>
 [GenerateSerializer, Immutable]
 public sealed record DeviceUse([property: Id(0)] Device Device, [property: Id(1)] string? TrialId)

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
@@ -17,7 +18,7 @@ internal sealed class CoordinatorGrain(
     ServerOptions options,
     TimeProvider time,
     ILogger<CoordinatorGrain> log
-) : Grain, ICoordinatorGrain, IRemindable
+) : Grain, ICoordinatorGrain, ISweepOfLease, IRemindable
 {
     /// <summary>Maximum number of decisions that this grain makes in a row, before it waits for its timer.</summary>
     private const int MaxRounds = 8;
@@ -160,6 +161,8 @@ internal sealed class CoordinatorGrain(
         _timer.Notify();
         return Task.CompletedTask;
     }
+
+    public Task Activate() => Task.CompletedTask;
 
     public async Task ReceiveReminder(string reminderName, TickStatus status)
     {

@@ -54,4 +54,31 @@ public sealed class CrashTests
             return ended;
         }
     }
+
+    [Fact]
+    public async Task After_an_outage_the_trials_that_were_training_keep_their_devices()
+    {
+        await using var scenario = new Scenario();
+        var server = await scenario.Server("only", options: ["--devices", "sim:4", "--sim-step", "20ms"]);
+        var spec = Specs.Tiny(steps: 100_000, workers: 1, every: 100);
+        for (var old = 0; old < 4; old++)
+        {
+            await (await scenario.Submit(spec, "--id", $"old{old}")).WaitForStep(2);
+        }
+
+        var waiting = await scenario.Submit(spec, "--id", "new");
+        await server.Kill();
+        await server.Start();
+
+        // Only ask for the waiting sweep, because a call would wake the others.
+        await waiting.WaitUntil("wait", sweep => sweep.Status.Trials is [{ Waiting.Length: > 0 }]);
+        await Deadline.Until("four trials to train", () =>
+            server.Process.Errors.Lines.Count(line => line.Contains("Running, trains on")) >= 4
+        );
+        var devices = await new ClusterService.ClusterServiceClient(server.Calls).ListDevicesAsync(
+            new(),
+            cancellationToken: TestContext.Current.CancellationToken
+        );
+        Assert.Equal(["old0/0", "old1/0", "old2/0", "old3/0"], devices.Devices.Select(one => one.TrialId).Order());
+    }
 }
