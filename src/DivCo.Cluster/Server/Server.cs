@@ -49,6 +49,14 @@ internal static class Server
             RecordsFolder.Create(options.Data, options.Results);
         }
 
+        // Without room for its records, the server would wait forever to join the cluster.
+        if (options is { Redis: null, Role: not ServerRole.Gateway } && !DiskRoom.Has(options.Data, DiskRoom.ForServer))
+        {
+            throw new FolderStoreException(
+                $"the disk of {options.Data} is full; free some space, for example with 'divco delete SWEEP --results {options.Results}'"
+            );
+        }
+
         await using var records = options.Redis is null
             ? null
             : new RedisRecords(options.Redis, options.Cluster, options.Results);
@@ -182,7 +190,8 @@ internal static class Server
         e switch
         {
             null => null,
-            FolderStoreException
+            IOException
+            or UnauthorizedAccessException
             or AddressInUseException
             or RedisException
             or TlsException

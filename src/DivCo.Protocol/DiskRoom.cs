@@ -1,0 +1,28 @@
+namespace DivCo.Protocol;
+
+/// <summary>A test for a full disk. It writes, because the free space that a disk reports ignores quotas.</summary>
+public static class DiskRoom
+{
+    /// <summary>Room that a server needs for its records in order to start.</summary>
+    public const int ForServer = 64 << 10;
+
+    /// <summary>The values of errno for a full disk.</summary>
+    private const int NoSpace = 28,
+        OverQuota = 122;
+
+    /// <summary>Returns whether a folder has room for this many bytes.</summary>
+    public static bool Has(string folder, int bytes)
+    {
+        try
+        {
+            var path = Path.Combine(folder, $".divco-room-{Guid.NewGuid():N}");
+            using var file = File.Create(path, 0, FileOptions.DeleteOnClose);
+            file.Write(new byte[bytes]);
+            return true;
+        }
+        catch (IOException e) when (e.HResult is NoSpace or OverQuota)
+        {
+            return false;
+        }
+    }
+}
