@@ -3,7 +3,6 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cli.Commands;
@@ -17,7 +16,7 @@ internal static class BoardCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = SweepCommands.Connect(arguments);
-        if (FolderToShow(arguments, connection) is { } folder)
+        if (connection.Folder is { } folder)
         {
             terminal.WriteInfo(
                 $"showing the results in {Display.FormatPath(folder)}, without a server; press Ctrl-C to quit"
@@ -51,17 +50,6 @@ internal static class BoardCommand
             terminal,
             cancel
         );
-    }
-
-    /// <summary>Returns the results folder to show without a server. Null if a server can show the sweeps.</summary>
-    private static string? FolderToShow(ParseResult arguments, ClusterConnection connection)
-    {
-        var folder = ResultsReader.FolderOf(arguments.GetValue(Arguments.Results)!);
-        var isNamed = arguments.GetResult(Arguments.Results) is { Implicit: false };
-        var canBeRead = !Arguments.NamesServer(arguments) && ResultsReader.HasSweeps(folder);
-        return canBeRead && (connection.IsFolder || (isNamed && NearestServer.FindRunServer(folder) is null))
-            ? folder
-            : null;
     }
 
     private static async Task<ExitCode> ShowAsync(

@@ -156,9 +156,10 @@ internal static class PlanCommand
                 }
             }
         }
-        catch (RpcException) when (!cancel.IsCancellationRequested)
+        catch (Exception e)
+            when (!cancel.IsCancellationRequested && e is RpcException or CommandException { Code: ExitCode.NotFound })
         {
-            // No server answers. The caller then uses the measurement on this machine.
+            // No server answers, or the results folder doesn't exist yet. The caller then uses the measurement on this machine.
         }
 
         return null;

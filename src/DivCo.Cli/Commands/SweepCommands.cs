@@ -261,14 +261,25 @@ internal static class SweepCommands
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
 
-    public static ClusterConnection Connect(ParseResult arguments) =>
-        Arguments.NamesServer(arguments)
-            ? new(arguments.GetValue(Arguments.Server)!, GetCredentials(arguments))
-            : NearestServer.Connect(
-                arguments.GetValue(Arguments.Results) ?? Arguments.UsualResults,
-                arguments.GetValue(Arguments.Server)!,
-                GetCredentials(arguments)
+    /// <summary>Connects to the sweeps that the command line means. A folder that the user names wins over any server.</summary>
+    public static ClusterConnection Connect(ParseResult arguments)
+    {
+        var (server, credentials) = (arguments.GetValue(Arguments.Server)!, GetCredentials(arguments));
+        if (arguments.GetResult(Arguments.Results) is { Implicit: false })
+        {
+            var isServerNamed = arguments.GetResult(Arguments.Server) is { Implicit: false };
+            return NearestServer.ConnectToFolder(
+                arguments.GetValue(Arguments.Results)!,
+                server,
+                isServerNamed,
+                credentials
             );
+        }
+
+        return Arguments.NamesServer(arguments)
+            ? new(server, credentials)
+            : NearestServer.Connect(Arguments.UsualResults, server, credentials);
+    }
 
     public static Credentials GetCredentials(ParseResult arguments) =>
         Credentials.Create(

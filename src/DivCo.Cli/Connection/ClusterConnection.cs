@@ -50,10 +50,11 @@ internal sealed class ClusterConnection : IDisposable
     }
 
     /// <summary>Answers calls from a results folder.</summary>
-    /// <param name="address">Address at which no server is running. It's only used in messages.</param>
-    public ClusterConnection(ResultsReader results, Uri address)
+    /// <param name="address">Address of the server that isn't used. It's only used in messages.</param>
+    public ClusterConnection(string folder, Uri address)
     {
-        (Address, IsFolder) = (address, true);
+        (Address, Folder) = (address, folder);
+        var results = new ResultsReader(folder);
         Sweeps = new(results);
         Checkpoints = new(results);
         Cluster = new(results);
@@ -64,8 +65,10 @@ internal sealed class ClusterConnection : IDisposable
 
     public Credentials Credentials { get; } = Credentials.None;
 
-    /// <summary>True if the answers come from a results folder, because no server is running.</summary>
-    public bool IsFolder { get; }
+    /// <summary>The results folder that the answers come from. Null if they come from a server.</summary>
+    public string? Folder { get; }
+
+    public bool IsFolder => Folder is not null;
 
     public SweepService.SweepServiceClient Sweeps { get; }
 

@@ -71,6 +71,11 @@ internal static class LeftoverServers
                 return null;
             }
 
+            if (!IsLocked(Path.ChangeExtension(file, null)))
+            {
+                return null; // this is a copy of the server's folder
+            }
+
             var parent = Array.IndexOf(words, "--parent-pid") is >= 0 and var at
                 ? words.ElementAtOrDefault(at + 1)
                 : null;
@@ -80,6 +85,20 @@ internal static class LeftoverServers
             when (gone is IOException or UnauthorizedAccessException or FormatException or OverflowException)
         {
             return null;
+        }
+    }
+
+    /// <summary>Returns whether a file is locked. A running server locks the file of its name.</summary>
+    private static bool IsLocked(string file)
+    {
+        try
+        {
+            using var free = File.OpenHandle(file, FileMode.Open, FileAccess.Read, FileShare.Read);
+            return false;
+        }
+        catch (IOException)
+        {
+            return true;
         }
     }
 

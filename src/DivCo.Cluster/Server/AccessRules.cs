@@ -28,6 +28,7 @@ internal static class AccessRules
         ["/divco.v1.CheckpointService/ListSamples"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/DownloadSample"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/ListDevices"] = AccessRole.Viewer,
+        ["/divco.v1.ClusterService/FindProbe"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/GetAccess"] = AccessRole.Viewer,
         ["/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"] = AccessRole.Viewer,
     };

@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 
@@ -48,6 +49,9 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
 
         return response;
     }
+
+    public override Task<FindProbeResponse> FindProbe(FindProbeRequest request, ServerCallContext context) =>
+        Task.FromResult(new FindProbeResponse { Found = FolderProbe.IsIn(options.Results, request.Id) });
 
     public override Task<Access> GetAccess(GetAccessRequest request, ServerCallContext context)
     {

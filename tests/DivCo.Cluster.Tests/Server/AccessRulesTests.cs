@@ -51,6 +51,7 @@ public sealed class AccessRulesTests
             verb
                 is "Get"
                     or "GetAccess"
+                    or "FindProbe"
                     or "GetTrial"
                     or "History"
                     or "Decisions"

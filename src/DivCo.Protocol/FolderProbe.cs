@@ -1,0 +1,23 @@
+namespace DivCo.Protocol;
+
+/// <summary>
+/// An empty file with a random name, by which a client finds out whether a server uses a certain folder. Paths can't
+/// show that, because of links, mounts and containers. Nor can files that were there before, because a copy has them too.
+/// </summary>
+public sealed class FolderProbe : IDisposable
+{
+    private readonly FileStream _file;
+
+    /// <exception cref="IOException">The folder can't be written.</exception>
+    /// <exception cref="UnauthorizedAccessException">There is no permission to write the folder.</exception>
+    public FolderProbe(string folder) => _file = File.Create(PathOf(folder, Id), 1, FileOptions.DeleteOnClose);
+
+    public Guid Id { get; } = Guid.NewGuid();
+
+    public static bool IsIn(string folder, string id) =>
+        Guid.TryParse(id, out var probe) && File.Exists(PathOf(folder, probe));
+
+    public void Dispose() => _file.Dispose();
+
+    private static string PathOf(string folder, Guid id) => Path.Combine(folder, $".divco-probe-{id:N}");
+}
