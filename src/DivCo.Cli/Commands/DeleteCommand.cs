@@ -27,8 +27,8 @@ internal static class DeleteCommand
             return ExitCode.Ok;
         }
 
-        var kept = connection.IsFolder
-            ? await DeleteFolderAsync(sweep, arguments, terminal, cancel)
+        var kept = connection.Folder is { } results
+            ? await DeleteFolderAsync(sweep, results, arguments, terminal, cancel)
             : await DeleteAsync(connection, id, cancel);
         if (kept.Count > 0)
         {
@@ -77,24 +77,39 @@ internal static class DeleteCommand
         return Console.ReadLine()?.Trim().ToLowerInvariant() is "y" or "yes";
     }
 
-    /// <summary>
-    /// Deletes a sweep from a results folder that no server uses. To do this, starts a server without devices, because only a server can remove a
-    /// sweep from the folder's records.
-    /// </summary>
+    /// <summary>Deletes a sweep from a results folder that no server uses.</summary>
+    /// <returns>The files that stay in the sweep's folder.</returns>
     private static async Task<IReadOnlyList<string>> DeleteFolderAsync(
         Sweep sweep,
+        string results,
         ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        using var folder = new ResultsFolder(arguments.GetValue(Arguments.Results)!);
-        await LeftoverServers.WaitForExitAsync(
-            folder.Path,
-            "name its address with --server",
-            terminal.WriteInfo,
-            cancel
-        );
+        await LeftoverServers.WaitForExitAsync(results, "name its address with --server", terminal.WriteInfo, cancel);
+        var files = new SweepFolder(sweep.Status.Results);
+        if (!DiskRoom.Has(results, 16 * DiskRoom.ForServer))
+        {
+            // No server can start on a full disk, so free the space first.
+            files.BeginDeletion();
+        }
+
+        using var folder = new ResultsFolder(results);
+        await DeleteRecordsAsync(sweep, folder, arguments, terminal, cancel);
+        files.BeginDeletion();
+        return files.EndDeletion();
+    }
+
+    /// <summary>Starts a server without devices, because only a server can remove a sweep from the folder's records.</summary>
+    private static async Task DeleteRecordsAsync(
+        Sweep sweep,
+        ResultsFolder folder,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
         const string name = "silo-0";
         var server = new LocalServerOptions(
             ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath)),
@@ -121,14 +136,11 @@ internal static class DeleteCommand
             )
                 .FollowAsync(cancel)
                 .LastAsync(cancel);
-            return await DeleteAsync(connection, sweep.Id, cancel);
+            await DeleteAsync(connection, sweep.Id, cancel);
         }
         catch (RpcException unknown) when (unknown.StatusCode == StatusCode.NotFound)
         {
-            // The server doesn't know the sweep, because its results were copied from another machine. Then there are no records to remove.
-            var results = new SweepFolder(sweep.Status.Results);
-            results.BeginDeletion();
-            return results.EndDeletion();
+            // There are no records to remove: the results come from another machine, or the server has finished the deletion by itself.
         }
     }
 }
