@@ -375,7 +375,7 @@ internal sealed class SweepMeter(string id, ILogger log)
     public void Record(CoordinatorState? before, CoordinatorState now)
     {
         _count.SetState(now.Spec is null || now.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(now.Phase));
-        if (before is not null && (before.Spec is null || before.Phase != now.Phase))
+        if (before is not null && now.Spec is not null && (before.Spec is null || before.Phase != now.Phase))
         {
             ClusterTelemetry.CountSweepTransition(ClusterTelemetry.ToSnakeCase(now.Phase), SweepPlan.GetCause(now));
             log.LogInformation("{Sweep}: {Phase}, {Reason}", id, now.Phase, now.Reason);
