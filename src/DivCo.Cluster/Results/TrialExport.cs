@@ -14,8 +14,8 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     /// <summary>Maximum number of lines that are read and sent to MLflow at a time.</summary>
     private const int MaxLines = 1000;
 
-    private readonly MetricsReader _reader = new(folders.Metrics, afterStep: 0);
     private readonly SortedDictionary<int, double> _values = [];
+    private MetricsReader _reader = new(folders.Metrics, afterStep: 0);
     private MetricsReader _unsent = new(folders.Metrics, afterStep: 0);
     private EventFile? _scalars;
     private EventFile? _pictures;
@@ -23,6 +23,7 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     private ulong? _seen;
     private ulong? _sent;
     private string? _run;
+    private uint? _firstEpoch;
 
     /// <summary>Values of the sweep's metric by step.</summary>
     public IReadOnlyDictionary<int, double> Values => _values;
@@ -36,6 +37,7 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
         }
 
         await WriteParameters(trial);
+        await NoticeStartOver();
         _scalars ??= new EventFile(events);
         await foreach (var line in _reader.Read(CancellationToken.None))
         {
@@ -68,6 +70,21 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
         }
 
         _sent = trial.Revision;
+    }
+
+    /// <summary>Exports everything again if the trial has started over. After --fresh on other hardware, the same steps have other values.</summary>
+    private async Task NoticeStartOver()
+    {
+        var first = await new MetricsReader(folders.Metrics, afterStep: 0)
+            .Read(CancellationToken.None)
+            .FirstOrDefaultAsync();
+        if (first?.Epoch != _firstEpoch)
+        {
+            (_reader, _unsent) = (new(folders.Metrics, afterStep: 0), new(folders.Metrics, afterStep: 0));
+            (_scalars, _pictures) = (null, null);
+            (_firstEpoch, _pictured) = (first?.Epoch, 0);
+            _values.Clear();
+        }
     }
 
     /// <summary>

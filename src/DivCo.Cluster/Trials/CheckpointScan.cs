@@ -39,6 +39,13 @@ internal sealed record FoundCheckpoints(
             }
         }
 
+        // The trial falls back to an older checkpoint if its newest one is gone, for example after the results were restored from a backup.
+        var last = CheckpointName.Format(newestKnown.Step, newestKnown.Epoch);
+        if (intact.Count > 0 && Locate(intact[0].Name).CompareTo(newestKnown) < 0 && !newestFirst.Contains(last))
+        {
+            unusable.Add(new UnusableCheckpoint(last, CheckpointFault.Missing, "is not used: it's gone"));
+        }
+
         return new FoundCheckpoints(newestFirst.Select(name => Locate(name).Epoch).FirstOrDefault(), intact, unusable);
     }
 

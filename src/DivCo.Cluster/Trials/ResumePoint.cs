@@ -150,7 +150,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         }
 
         var last = state.GetKnownCheckpoints().MaxBy(entry => (entry.Epoch, entry.Step));
-        return last is { IsBorrowed: false } && found.Unusable.Count == 0
+        return last is { IsBorrowed: false } && found.HighestEpoch == 0
             ? $"the trial has trained {last.Step} steps, but its folder has none of its checkpoints; if you moved them, move them back"
             : null;
     }

@@ -127,6 +127,23 @@ public sealed class SweepFilesTests : IDisposable
         Assert.Equal(after, await File.ReadAllBytesAsync(path, TestContext.Current.CancellationToken));
     }
 
+    [Fact]
+    public async Task After_a_trial_has_started_over_its_events_have_the_new_values()
+    {
+        var (files, sweep) = (Files(), Sweep());
+        await Report(10, "loss_g", 2);
+        files.Update(() => sweep, hasEnded: true);
+        await files.Flush();
+
+        File.Delete(Path.Combine(_folder.Path, "demo", "trials", "0", "metrics.jsonl"));
+        await Report(10, "loss_g", 3, epoch: 2);
+        (sweep.Status.Revision, sweep.Status.Trials[0].Revision) = (8, 8);
+        files.Update(() => sweep, hasEnded: true);
+        await files.Flush();
+        var events = Events(Directory.GetFiles(Path.Combine(_folder.Path, "demo", "tensorboard", "0")).Single());
+        Assert.Equal(3, Assert.Single(events, one => one.Step == 10).Summary.Value[0].SimpleValue);
+    }
+
     /// <summary>
     /// The number of ended trials is the same before the stop and after the resume, so it can't show that the history is out of date.
     /// </summary>
@@ -171,10 +188,10 @@ public sealed class SweepFilesTests : IDisposable
         return sweep;
     }
 
-    private Task Report(int step, string metric, double value) =>
+    private Task Report(int step, string metric, double value, uint epoch = 1) =>
         new MetricsFile(Path.Combine(_folder.Path, "demo", "trials", "0", "metrics.jsonl")).Append(
             TrialId.Parse("demo/0"),
-            1,
+            epoch,
             step,
             new Dictionary<string, double> { [metric] = value },
             _start.AddSeconds(step)

@@ -41,6 +41,15 @@ public sealed class ResumePointTests : IDisposable
     }
 
     [Fact]
+    public void A_record_that_is_newer_than_the_folder_falls_back_and_names_what_is_gone()
+    {
+        Write(30, epoch: 1);
+        var state = Queued(Specs.Checkpoint(50, 1));
+        Assert.Equal(30, Choose(state).Checkpoint!.Step);
+        Assert.Equal("step-000050-e1", Assert.Single(Scan(state).Unusable).Name);
+    }
+
+    [Fact]
     public void A_checkpoint_beyond_the_last_step_is_not_taken()
     {
         Write(100, epoch: 1);
