@@ -42,14 +42,29 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         state = news.Aggregate(state, TrialLifecycle.AddProposal);
 
         // While workers halt, the epoch is already that of the next quorum. Otherwise, it's that of the last one.
-        var isHalting = state is { Phase: TrialPhase.Running, Quorum.Phase: QuorumPhase.Halting };
-        var epoch = found.HighestEpoch + (isHalting ? 1u : 0u);
-        return epoch > state.Quorum.Epoch
-            ? state with
-            {
-                Quorum = state.Quorum with { Epoch = epoch, Since = now },
-            }
-            : state;
+        var quorum = state.Quorum;
+        var last = quorum.Phase == QuorumPhase.Halting ? quorum.Epoch - 1 : quorum.Epoch;
+        if (found.HighestEpoch <= last)
+        {
+            return state;
+        }
+
+        // The folder has work of a quorum that the record doesn't know. So the record's own quorum, if any, is over.
+        return state with
+        {
+            Quorum =
+                quorum.Phase == QuorumPhase.Idle
+                    ? quorum with
+                    {
+                        Epoch = found.HighestEpoch,
+                    }
+                    : quorum with
+                    {
+                        Epoch = found.HighestEpoch + 1,
+                        Phase = QuorumPhase.Halting,
+                        Since = now,
+                    },
+        };
     }
 
     /// <summary>Chooses the intact checkpoint with the highest epoch and step that isn't beyond the trial's last step.</summary>

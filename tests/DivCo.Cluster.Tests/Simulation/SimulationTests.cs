@@ -35,6 +35,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>Schedules that violated an invariant until a bug was fixed.</summary>
     [Theory]
+    [InlineData(4649)] // a quorum from an old record went on under the epoch of a later one
     [InlineData(3737)] // halted workers served another trial, and then ignored the command to halt
     public void A_schedule_of_the_past_keeps_the_invariants(int schedule) =>
         Assert.Null(Search(Mistake.None, schedule, 1));
