@@ -105,12 +105,14 @@ internal sealed class TrainingSession : IDisposable
     }
 
     /// <summary>Frees the device after its trial has ended or returned it. A running action is cancelled first.</summary>
-    public void Dismiss(string trialId)
+    /// <param name="save">True to save the worker's state first, unless a checkpoint has it already.</param>
+    public void Dismiss(string trialId, bool save = false)
     {
         lock (_gate)
         {
             if (_trial?.Ticket.TrialId == trialId)
             {
+                _mustSave |= save;
                 FreeDevice();
             }
         }

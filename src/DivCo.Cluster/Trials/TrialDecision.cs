@@ -42,6 +42,9 @@ internal sealed record TrialDecision(TrialState State, string Reason)
     /// <summary>Devices to give back to the pool. Their workers delete the trial's state.</summary>
     public IReadOnlyList<Device> Dismiss { get; init; } = [];
 
+    /// <summary>True if the dismissed workers save their state first, because no quorum could write a last checkpoint.</summary>
+    public bool WorkersSave { get; init; }
+
     /// <summary>True if the trial leaves the device pool. It then returns its lease, or gives up its place in the queue if it has no lease.</summary>
     public bool LeavesPool { get; init; }
 

@@ -130,7 +130,7 @@ internal sealed class TrialEnvironment(
     /// <returns>True if a worker reported something new, so that the trial can make its next decision immediately.</returns>
     public async Task<bool> Execute(TrialDecision decision, Lease? lease)
     {
-        await _workers.Dismiss(_trial, decision.Dismiss);
+        await _workers.Dismiss(_trial, decision.Dismiss, decision.WorkersSave);
         if (decision.LeavesPool)
         {
             await Pool.Release(_trial, lease?.Token ?? 0);

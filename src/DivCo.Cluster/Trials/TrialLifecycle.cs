@@ -190,6 +190,7 @@ internal static class TrialLifecycle
             ? new(state, "")
             {
                 Dismiss = held.Devices,
+                WorkersSave = state is { Phase: TrialPhase.Stopped, Quorum.Phase: QuorumPhase.Halting },
                 LeavesPool = true,
                 Done = state with { Lease = null },
             }

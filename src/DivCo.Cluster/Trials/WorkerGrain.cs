@@ -15,9 +15,9 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options) :
     public Task<QuorumReport?> Take(WorkerTicket ticket, QuorumCommand command) =>
         Task.FromResult(Session.Report(ticket, command));
 
-    public Task Dismiss(string trialId)
+    public Task Dismiss(string trialId, bool save)
     {
-        Session.Dismiss(trialId);
+        Session.Dismiss(trialId, save);
         return Task.CompletedTask;
     }
 
@@ -38,7 +38,8 @@ public interface IWorkerGrain : IGrainWithStringKey
     Task<QuorumReport?> Take(WorkerTicket ticket, QuorumCommand command);
 
     /// <summary>Frees the device after its trial has ended.</summary>
-    Task Dismiss(string trialId);
+    /// <param name="save">True to save the worker's state first, unless a checkpoint has it already.</param>
+    Task Dismiss(string trialId, bool save);
 
     /// <summary>
     /// Returns the hashes of the images that the device's server has for a trial.

@@ -55,13 +55,13 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
     }
 
     /// <summary>Makes the workers on these devices leave the trial and delete its state. Used when the trial ends or gives devices back.</summary>
-    public Task Dismiss(string trialId, IEnumerable<Device> devices) =>
+    public Task Dismiss(string trialId, IEnumerable<Device> devices, bool save) =>
         Task.WhenAll(
             devices
                 .Where(device => silos.Contains(device.Silo))
                 .Select(device => InTime(Receive(device, async worker =>
                         {
-                            await worker.Dismiss(trialId);
+                            await worker.Dismiss(trialId, save);
                             return null;
                         })))
         );

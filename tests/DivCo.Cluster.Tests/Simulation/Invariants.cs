@@ -30,6 +30,9 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
         }
 
         Watch(sweep);
+
+        // A trial that has to run alone does wait for the others, whatever they do.
+        mustNotWaitForData &= !cluster.Trials.Any(trial => trial.State.Crashes.IsLastTry);
         _finished.UnionWith(
             (sweep?.State.Trials ?? [])
                 .Where(trial => trial.Phase.HasEnded())

@@ -285,6 +285,24 @@ public sealed class TrialLifecycleTests
         );
     }
 
+    [Theory]
+    [InlineData(QuorumPhase.Halting, true)]
+    [InlineData(QuorumPhase.Finished, false)]
+    public void Workers_save_their_state_if_a_trial_stops_without_a_quorum(QuorumPhase phase, bool save)
+    {
+        var stopped = Running() with
+        {
+            Phase = TrialPhase.Stopped,
+            Quorum = new() { Phase = phase },
+        };
+        var decision = TrialLifecycle.Next(
+            stopped,
+            new TrialView(stopped.Lease, "", null, default),
+            QuorumTimeouts.Default
+        );
+        Assert.Equal((1, save), (decision.Dismiss.Count, decision.WorkersSave));
+    }
+
     [Fact]
     public void Nothing_is_written_where_nothing_is_decided()
     {
