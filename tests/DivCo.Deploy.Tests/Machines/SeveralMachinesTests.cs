@@ -108,21 +108,17 @@ public sealed partial class SeveralMachinesTests : IDisposable
         var texts = Directory.GetFiles(Source.PathOf(Folder)).Select(File.ReadAllText);
         Assert.Empty(texts.SelectMany(text => Variable().Matches(text)).Select(name => name.Value).Except(settings));
 
-        // Surface.txt has the help texts of all commands.
-        var commands = Source
-            .Read("tests/DivCo.Cli.Tests/Surface.txt")
-            .Split("\n$ divco ")
-            .ToLookup(section => section.Split(' ')[0]);
         var used = Command().Matches(_page);
         Assert.NotEmpty(used);
-        Assert.All(used, command =>
+        foreach (var uses in used.GroupBy(command => command.Groups["name"].Value))
         {
-            var about = string.Concat(commands[command.Groups["name"].Value]);
-            Assert.NotEmpty(about);
-            Assert.All(Option().Matches(command.Groups["rest"].Value), option =>
-                Assert.Contains($"{option.Value} ", about, StringComparison.Ordinal)
+            using var about = Start(Installation.Divco, uses.Key, "--help");
+            Assert.Equal(0, await about.WaitForExit());
+            Assert.Contains($"divco {uses.Key} ", about.Output.Text, StringComparison.Ordinal);
+            Assert.All(uses.SelectMany(command => Option().Matches(command.Groups["rest"].Value)), option =>
+                Assert.Contains($"{option.Value} ", about.Output.Text, StringComparison.Ordinal)
             );
-        });
+        }
     }
 
     /// <summary>Runs the commands of the page in a temporary folder, except those that would change this machine.</summary>
