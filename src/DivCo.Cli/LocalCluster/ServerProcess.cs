@@ -58,6 +58,7 @@ internal sealed class ServerProcess : IDisposable
 
     public static ServerProcess Start(LocalServerOptions options)
     {
+        Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
         Deletion.Delete(new WorkingFile(options.ReadyFile));
         var logStart = File.Exists(options.LogFile) ? new FileInfo(options.LogFile).Length : 0;
         string[] arguments =
