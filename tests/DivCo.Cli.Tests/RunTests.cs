@@ -300,6 +300,7 @@ public sealed class RunTests : IAsyncLifetime
             {
                 killed = true;
                 Directory.Delete(Path.Combine(Results, ".divco", "run"), recursive: true);
+                File.WriteAllText(Path.Combine(Results, ".divco", "run"), "");
                 File.WriteAllText(Path.Combine(Results, ".divco", "run"), "not a folder");
                 using var server = Process.GetProcessById(int.Parse(Lines("pids")[0]));
                 server.Kill();

@@ -59,6 +59,8 @@ internal sealed class ServerProcess : IDisposable
     public static ServerProcess Start(LocalServerOptions options)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
+        // Without this folder, the server could never report that it's ready.
+        Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
         Deletion.Delete(new WorkingFile(options.ReadyFile));
         var logStart = File.Exists(options.LogFile) ? new FileInfo(options.LogFile).Length : 0;
         string[] arguments =
