@@ -25,6 +25,7 @@ public sealed class TorchBackendTests
     [Theory]
     [InlineData("cpu")]
     [InlineData("cuda")]
+    [Trait("speed", "long")]
     public async Task No_other_project_references_libtorch(string backend)
     {
         foreach (var project in (string[])["DivCo.Protocol", "DivCo.Collectives", "DivCo.Cluster", "DivCo.Cli"])

@@ -7,7 +7,7 @@ namespace DivCo.Architecture.Tests;
 /// TorchSharp's native library, adapted by the build to an older C++ runtime. The tests use a fake native library, a fake C++ runtime and a fake ldconfig.
 /// </summary>
 [SupportedOSPlatform("linux")]
-[Trait("speed", "slow")]
+[Trait("speed", "long")]
 public sealed class TorchNativeTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;

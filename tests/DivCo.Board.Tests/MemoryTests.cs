@@ -10,6 +10,7 @@ public sealed class MemoryTests
     private const int Pages = 40;
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task An_open_page_costs_its_server_a_fraction_of_a_megabyte()
     {
         var cancel = TestContext.Current.CancellationToken;

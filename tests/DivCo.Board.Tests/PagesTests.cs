@@ -10,14 +10,8 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("")]
     [InlineData("sweeps/fashion-tau")]
     [InlineData("sweeps/fashion-tau/4")]
-    [InlineData("sweeps/fashion-tau/5")]
-    [InlineData("sweeps/fashion-tau/59")]
-    [InlineData("sweeps/photos")]
-    [InlineData("sweeps/photos/0")]
     [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
     [InlineData("devices")]
-    [InlineData("sweeps/nobody-knows")]
-    [InlineData("login")]
     public async Task A_page_fits_the_screen_is_accessible_and_has_no_errors(string path)
     {
         await using var page = await Open(path);
@@ -35,6 +29,17 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
             !text.Contains("the server responded with a status of 40", StringComparison.Ordinal)
         );
     }
+
+    [Theory]
+    [InlineData("sweeps/fashion-tau/5")]
+    [InlineData("sweeps/fashion-tau/59")]
+    [InlineData("sweeps/photos")]
+    [InlineData("sweeps/photos/0")]
+    [InlineData("sweeps/nobody-knows")]
+    [InlineData("login")]
+    [Trait("speed", "long")]
+    public Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path) =>
+        A_page_fits_the_screen_is_accessible_and_has_no_errors(path);
 
     [Fact]
     public async Task A_sweep_says_who_submitted_it_and_where_its_time_went()

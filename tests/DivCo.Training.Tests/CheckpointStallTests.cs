@@ -45,6 +45,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_checkpoint_and_its_picture_are_of_their_step_although_training_went_on()
     {
         const int Steps = 6;

@@ -123,6 +123,7 @@ public sealed class ElasticTests
     [InlineData("paired", 2)]
     [InlineData("unpaired", 1)]
     [InlineData("cycle", 1)]
+    [Trait("speed", "long")]
     public void Random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {
         var (config, data) = _others[task];

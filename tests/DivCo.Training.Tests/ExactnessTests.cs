@@ -21,8 +21,13 @@ public sealed class ExactnessTests
             { 2, 5, Norm.Instance, nameof(Terms.All) },
         };
 
+    [Fact]
+    public void One_grid_has_the_same_state_for_any_number_of_workers() =>
+        The_state_is_bitwise_the_same_for_any_number_of_workers(4, 2, Norm.Batch, nameof(Terms.DivCo));
+
     [Theory]
     [MemberData(nameof(Grids))]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers(
         int data,
         int negatives,
@@ -61,6 +66,7 @@ public sealed class ExactnessTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Repetitions_agree()
     {
         var config = TestTrials.Config(4, 1) with { Steps = 2 };
@@ -69,7 +75,6 @@ public sealed class ExactnessTests
     }
 
     [Fact]
-    [Trait("speed", "slow")]
     [Trait("speed", "long")]
     public void Garbage_collection_at_every_moment_changes_nothing()
     {

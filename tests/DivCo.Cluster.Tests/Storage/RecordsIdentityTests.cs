@@ -23,6 +23,7 @@ public sealed class RecordsIdentityTests
         Assert.Equal(expected, $"{RecordsIdentity.Compare(stored, noted, remembered)}");
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task An_emptied_Redis_is_recognized_while_running_and_after_a_restart_until_its_records_are_rebuilt()
     {
         using var redis = await RedisProcess.Start();
@@ -58,6 +59,7 @@ public sealed class RecordsIdentityTests
     /// A gateway has no access to the results folder, so it can't distinguish a new Redis server from a server that has lost its records.
     /// </summary>
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_gateway_waits_at_an_empty_Redis_until_a_silo_has_created_the_records()
     {
         using var redis = await RedisProcess.Start();

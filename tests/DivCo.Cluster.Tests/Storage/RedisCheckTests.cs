@@ -4,6 +4,7 @@ using DivCo.Cluster.Tests.Server;
 namespace DivCo.Cluster.Tests.Storage;
 
 /// <summary>Checks that a server makes before it relies on Redis.</summary>
+[Trait("speed", "slow")]
 public sealed class RedisCheckTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;

@@ -26,6 +26,7 @@ public sealed partial class FuzzTests
     ];
 
     [Fact]
+    [Trait("speed", "long")]
     public Task A_sample_of_hostile_requests_does_no_harm() =>
         SendHostileRequests(requests: 2000, connections: 100, streams: 600);
 

@@ -10,6 +10,7 @@ public sealed partial class DashboardTests
     private static readonly string _folder = Path.Combine(Installation.Repository, "deploy", "observability");
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Every_panel_and_every_recording_rule_has_data_from_a_run_of_two_processes()
     {
         SkipWhere(Prometheus.FindSkipReason());

@@ -1,6 +1,9 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>An undisturbed sweep, trained once for all tests. Sweeps that are killed, stopped and resumed must end with the same hashes.</summary>
+/// <summary>
+/// An undisturbed sweep, trained once for all tests. Sweeps that are killed, stopped and resumed must end with the same hashes.
+/// Unless it's elastic, it trains on one worker instead of two, so the comparison also covers the number of workers.
+/// </summary>
 internal sealed class BaselineRun
 {
     /// <summary>A sweep that trains for only a second or two, for tests that stop and resume it.</summary>
@@ -32,7 +35,7 @@ internal sealed class BaselineRun
         return Scenarios.Hashes.From(
             await scenario.Run(
                 "run",
-                scenario.Write("tiny.yaml", Spec),
+                scenario.Write("tiny.yaml", Spec.Replace("{workers: 2}", "{workers: 1}")),
                 "--processes",
                 "1",
                 "--devices",

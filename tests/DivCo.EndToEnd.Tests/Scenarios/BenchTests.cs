@@ -10,6 +10,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class BenchTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public Task An_all_reduce_is_measured_and_compared() => All_reduces_are_measured_and_compared("grpc");
 
     [Theory]

@@ -143,6 +143,7 @@ public sealed class CheckpointUseTests
     /// The trial keeps only its last checkpoint. It writes the next one during the download, and then deletes the one that is being downloaded.
     /// </summary>
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_checkpoint_that_is_deleted_during_its_download_arrives_completely()
     {
         await using var scenario = new Scenario();

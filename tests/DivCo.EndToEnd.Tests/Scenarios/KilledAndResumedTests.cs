@@ -2,11 +2,10 @@ using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>A sweep on two manually started servers, with every process killed during training.</summary>
+/// <summary>A sweep on two manually started servers, with every process killed during training. <c>tests/run</c> names this class: it runs every day.</summary>
 public sealed class KilledAndResumedTests
 {
     [Fact]
-    [Trait("speed", "long")]
     public async Task Stopped_then_killed_then_resumed_it_ends_with_the_hash_of_the_undisturbed_run()
     {
         await using var scenario = new Scenario();

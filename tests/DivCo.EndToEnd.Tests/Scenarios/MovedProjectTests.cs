@@ -24,6 +24,7 @@ public sealed class MovedProjectTests
         """;
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_server_continues_a_moved_project_and_refuses_other_images()
     {
         await using var scenario = await MoveHalfTrainedProject();

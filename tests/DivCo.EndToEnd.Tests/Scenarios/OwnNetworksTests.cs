@@ -97,6 +97,7 @@ public sealed class OwnNetworksTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_network_that_cannot_be_trained_is_refused_and_the_server_keeps_running()
     {
         await using var scenario = new Scenario();

@@ -16,6 +16,7 @@ public sealed class OwnerTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_sweep_is_changed_stopped_and_deleted_by_its_submitter_and_by_operators_alone()
     {
         await using var scenario = new Scenario();

@@ -63,6 +63,7 @@ public sealed class RecordsTests
     /// interface. Both machines use the same folder, as on a network file system.
     /// </summary>
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_second_machine_is_refused_and_the_first_goes_on()
     {
         Assert.SkipWhen(Network.FindSkipReason() is not null, $"{Network.FindSkipReason()}");

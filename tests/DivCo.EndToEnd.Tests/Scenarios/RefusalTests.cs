@@ -19,6 +19,7 @@ public sealed class RefusalTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Peers_and_people_without_the_right_certificate_or_token_are_refused_and_logged()
     {
         await using var scenario = new Scenario();

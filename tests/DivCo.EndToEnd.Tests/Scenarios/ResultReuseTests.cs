@@ -51,6 +51,7 @@ public sealed class ResultReuseTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task With_evaluation_and_other_checkpoints_the_kept_ones_are_reused_and_evaluated()
     {
         await using var scenario = new Scenario { TakesEarlierResults = true };

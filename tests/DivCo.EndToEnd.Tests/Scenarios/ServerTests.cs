@@ -55,6 +55,7 @@ public sealed class ServerTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task It_stops_by_itself_if_no_trial_leases_its_devices()
     {
         await using var scenario = new Scenario();
@@ -65,6 +66,7 @@ public sealed class ServerTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Checkpoints_and_pictures_are_downloaded_byte_by_byte()
     {
         await using var scenario = new Scenario();
@@ -108,6 +110,7 @@ public sealed class ServerTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public Task A_server_that_trains_shuts_down_cleanly_and_the_sweep_can_be_continued_later() =>
         All_servers_that_train_shut_down_cleanly_and_the_sweep_can_be_continued_later("only");
 

@@ -13,6 +13,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class SimulatedSweepTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_sweep_decides_the_same_on_1_and_on_16_devices_and_through_a_kill()
     {
         var spec = Spec(trials: 20, atOnce: 4);

@@ -29,6 +29,7 @@ public sealed class TrainedWorkTests
     private static readonly string[] _simulated = ["--devices", "sim:1", "--sim-step", "2ms"];
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task An_old_backup_of_Redis_loses_no_step_and_no_trial()
     {
         Redis.SkipIfMissing();

@@ -52,6 +52,7 @@ public sealed class CheckpointFuzzTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Several_files_damaged_at_once_are_refused()
     {
         for (int seed = 0; seed < 500; seed++)

@@ -82,6 +82,7 @@ public sealed class EvaluatorTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Untrained_networks_hit_no_mode_and_are_far_from_the_real_images()
     {
         using var evaluator = Evaluator(

@@ -66,6 +66,7 @@ public sealed class RealRowTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Real_images_show_all_modes_and_lie_near_other_real_images()
     {
         var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));

@@ -78,6 +78,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     [InlineData(1, false, 0)]
     [InlineData(2, false, 2)]
     [InlineData(2, true, 0)]
+    [Trait("speed", "long")]
     public void An_update_waits_for_its_device_only_where_ranks_talk_through_the_host(
         int workers,
         bool beside,
@@ -167,6 +168,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     [InlineData("class_conditional")]
     [InlineData("paired")]
     [InlineData("unpaired")]
+    [Trait("speed", "long")]
     public void Each_step_runs_the_same_kernels_on_the_same_memory(string task)
     {
         const int steps = 3;

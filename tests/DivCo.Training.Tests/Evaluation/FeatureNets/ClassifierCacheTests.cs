@@ -15,6 +15,7 @@ public sealed class ClassifierCacheTests
     private static readonly ClassifierData _data = ClassifierData.Create(TestTrials.Modes);
 
     [Fact]
+    [Trait("speed", "long")]
     public void A_trained_classifier_is_read_again_to_the_bit()
     {
         using var folder = new TemporaryFolder();
@@ -95,6 +96,7 @@ public sealed class ClassifierCacheTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void A_classifier_is_trained_even_if_it_cannot_be_written()
     {
         using var folder = new TemporaryFolder();
@@ -104,6 +106,7 @@ public sealed class ClassifierCacheTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Concurrent_trainings_end_with_the_same_net()
     {
         using var folder = new TemporaryFolder();

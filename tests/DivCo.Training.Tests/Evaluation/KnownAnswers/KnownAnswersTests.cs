@@ -35,6 +35,7 @@ public sealed class KnownAnswersTests : IDisposable
     public void Dispose() => _nets.Dispose();
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Classes() =>
         Check(
             TestTrials.Config(),
@@ -60,6 +61,7 @@ public sealed class KnownAnswersTests : IDisposable
         );
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Pairs() =>
         Check(
             PairedTrials.Config(),
@@ -90,6 +92,7 @@ public sealed class KnownAnswersTests : IDisposable
     [Theory]
     [InlineData(200, 200)]
     [InlineData(320, 80)]
+    [Trait("speed", "long")]
     public void Domains(int countA, int countB) =>
         Check(
             UnpairedTrials.Config(),

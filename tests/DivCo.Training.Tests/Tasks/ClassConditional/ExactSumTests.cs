@@ -29,6 +29,7 @@ public sealed class ExactSumTests
 
     [Theory]
     [MemberData(nameof(GradientTests.Grids), MemberType = typeof(GradientTests))]
+    [Trait("speed", "long")]
     public void They_add_up_with_every_norm_and_term_for_any_seed(int data, int negatives, Norm norm, string terms)
     {
         foreach (var seed in Enumerable.Range(1, 3))

@@ -140,6 +140,7 @@ public sealed class GradientTests
 
     [Theory]
     [MemberData(nameof(RecomputedGrids))]
+    [Trait("speed", "long")]
     public void Shards_computed_again_for_their_backward_give_the_same_bits(
         int data,
         int negatives,

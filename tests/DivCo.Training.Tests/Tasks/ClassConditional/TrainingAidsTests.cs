@@ -32,8 +32,13 @@ public sealed class TrainingAidsTests
         },
     };
 
+    [Fact]
+    public void All_aids_together_give_the_same_state_for_any_number_of_workers() =>
+        The_state_is_bitwise_the_same_for_any_number_of_workers("all");
+
     [Theory]
     [MemberData(nameof(Aids))]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers(string aid)
     {
         var alone = Train(_aids[aid], 1);

@@ -21,6 +21,7 @@ public sealed class ExportedTrainingTests
     );
 
     [Fact]
+    [Trait("speed", "long")]
     public void A_generator_of_PyTorch_trains_to_the_bits_of_the_same_one_in_CSharp()
     {
         var ours = TestTrials.Config(4, 2, Norm.Instance) with { Steps = 20 };
@@ -48,6 +49,7 @@ public sealed class ExportedTrainingTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_either_memory()
     {
         var alone = Train(_config, workers: 1);
@@ -56,6 +58,7 @@ public sealed class ExportedTrainingTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Workers_that_are_killed_and_others_that_join_change_nothing()
     {
         using var trial = new ElasticTrial(_config with { BatchSize = 4, Negatives = 2, CheckpointEvery = 100 });
@@ -67,6 +70,7 @@ public sealed class ExportedTrainingTests
 
     // These networks have images as conditions, a patch discriminator, spectral and batch norm, and a loss for the distance to the target.
     [Fact]
+    [Trait("speed", "slow")]
     public void Networks_that_translate_images_train_to_the_same_bits_for_any_number_of_workers()
     {
         var config = Translating(PairedTrials.Config(2, 2));
@@ -77,6 +81,7 @@ public sealed class ExportedTrainingTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void An_encoder_decides_what_the_contrastive_term_compares_and_is_never_trained()
     {
         var config = _config with { Model = _config.Model with { Encoder = ExportedNetworks.PathOf("encoder.pt2") } };
@@ -110,6 +115,7 @@ public sealed class ExportedTrainingTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_training_goes_on_from_a_checkpoint_to_the_same_bits()
     {
         using var whole = new TrainingFolder();

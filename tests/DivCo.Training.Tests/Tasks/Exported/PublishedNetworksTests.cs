@@ -73,6 +73,7 @@ public sealed class PublishedNetworksTests
 
     [Theory]
     [MemberData(nameof(All))]
+    [Trait("speed", "long")]
     public void They_train_to_the_same_bits_for_any_number_of_workers(string name)
     {
         var config = Config(name);

@@ -86,6 +86,7 @@ public sealed class GradientTests
 
     [Theory]
     [MemberData(nameof(Grids))]
+    [Trait("speed", "long")]
     public void Every_placement_and_a_second_pass_give_the_same_bits(
         int data,
         int negatives,

@@ -21,8 +21,16 @@ public sealed class PairedRunTests(ITestOutputHelper output)
             { nameof(Terms.DivCo), PairedArchitecture.Pix2Pix },
         };
 
+    [Fact]
+    public void One_trial_has_the_same_state_for_any_number_of_workers() =>
+        The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
+            nameof(Terms.DivCo),
+            PairedArchitecture.BicycleGan
+        );
+
     [Theory]
     [MemberData(nameof(Trials))]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
         string terms,
         PairedArchitecture architecture

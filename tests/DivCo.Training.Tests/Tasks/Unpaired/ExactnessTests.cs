@@ -21,6 +21,7 @@ public sealed class ExactnessTests
         Check(UnpairedTrials.Config(2, 2).With(Terms.All with { ExtraCode = true }));
 
     [Fact]
+    [Trait("speed", "long")]
     public void The_state_is_the_same_with_a_cycle() => Check(UnpairedTrials.Cycle(2, 2));
 
     private static void Check(TrainingConfig config)

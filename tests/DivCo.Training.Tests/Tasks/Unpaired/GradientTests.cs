@@ -26,6 +26,7 @@ public sealed class GradientTests
         Check(UnpairedTrials.Config(data, negatives, terms));
 
     [Fact]
+    [Trait("speed", "long")]
     public void Gradients_are_right_with_sums_of_raw_attribute_features()
     {
         var config = UnpairedTrials.Config(2, 2);
@@ -45,9 +46,11 @@ public sealed class GradientTests
     [Theory]
     [InlineData(nameof(Terms.DivCo))]
     [InlineData(nameof(Terms.None))]
+    [Trait("speed", "slow")]
     public void Gradients_are_right_with_a_cycle(string terms) => Check(UnpairedTrials.Cycle(2, 1, terms));
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Some_of_the_conditions_are_contrasted_and_count_for_all() =>
         Check(UnpairedTrials.Cycle(2).With(Terms.DivCoWithExtraCode) with { ContrastEvery = 2 });
 
@@ -58,6 +61,7 @@ public sealed class GradientTests
 
     [Theory]
     [InlineData(2, 2, nameof(Terms.DivCo))]
+    [Trait("speed", "long")]
     public void Every_placement_of_a_grid_and_the_memory_of_one_shard_give_the_same_bits(
         int data,
         int negatives,
