@@ -122,6 +122,16 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.Equal(JsonValueKind.Object, json.RootElement.ValueKind);
     }
 
+    [Fact]
+    public async Task Get_prints_a_sweep_and_a_trial_as_they_are_in_sweep_json()
+    {
+        var file = JsonNode.Parse(Protocol.ResultsJson.Write(_cluster.Sweep))!;
+        var sweep = JsonNode.Parse((await CallAsync(["get", "demo", "-o", "json"])).Out);
+        var trial = JsonNode.Parse((await CallAsync(["get", "demo/0", "-o", "json"])).Out);
+        Assert.True(JsonNode.DeepEquals(file, sweep), $"{sweep}");
+        Assert.True(JsonNode.DeepEquals(file["status"]!["trials"]![0], trial), $"{trial}");
+    }
+
     [Theory]
     [InlineData(0, "submit", "VALID")]
     [InlineData(2, "submit", "VALID", "--id", "taken")]
@@ -234,10 +244,12 @@ public sealed class CommandTests : IAsyncLifetime
 
         Assert.Equal(1, call.Code);
         Assert.Equal(
-            ["running", "failed"],
+            ["STATE_RUNNING", "STATE_FAILED"],
             call.Out.TrimEnd('\n')
                 .Split('\n')
-                .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("state").GetString())
+                .Select(line =>
+                    JsonDocument.Parse(line).RootElement.GetProperty("status").GetProperty("state").GetString()
+                )
         );
     }
 

@@ -46,14 +46,14 @@ public sealed class RunTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken, "--processes", "2", "--output", "json");
 
         Assert.Equal(0, call.Code);
-        var json = JsonDocument.Parse(call.LastLine).RootElement;
+        var json = JsonDocument.Parse(call.LastLine).RootElement.GetProperty("status");
         Assert.Equal("demo/0", json.GetProperty("best").GetString());
         var trial = json.GetProperty("trials")[0];
-        Assert.Equal("succeeded", trial.GetProperty("state").GetString());
+        Assert.Equal("STATE_SUCCEEDED", trial.GetProperty("state").GetString());
         Assert.Equal(0.5, trial.GetProperty("parameters").GetProperty("tau").GetDouble());
         Assert.Equal(JsonValueKind.Null, trial.GetProperty("metrics").GetProperty("loss_g").ValueKind); // NaN
-        Assert.Equal("aa", trial.GetProperty("weights_sha256").GetString());
-        Assert.All((string[])["id", "steps", "checkpoint", "state_sha256", "sample"], name =>
+        Assert.Equal("aa", trial.GetProperty("checkpoint").GetProperty("weights_sha256").GetString());
+        Assert.All((string[])["id", "steps", "devices", "sample"], name =>
             Assert.True(trial.TryGetProperty(name, out _), name)
         );
         Assert.Equal(["silo-0", "silo-1"], Lines("terminated").Order());

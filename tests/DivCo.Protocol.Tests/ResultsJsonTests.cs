@@ -38,14 +38,22 @@ public sealed class ResultsJsonTests
     }
 
     [Fact]
-    public void Results_of_this_release_and_of_earlier_ones_are_read()
+    public void Null_is_read_as_NaN() =>
+        Assert.Equal(_sweep.Status.Trials, ResultsJson.Read<Sweep>(ResultsJson.Write(_sweep)).Status.Trials);
+
+    [Fact]
+    public void Zeros_and_empty_lists_are_written()
     {
-        var now = ResultsJson.Read<Sweep>(ResultsJson.Write(_sweep)).Status.Trials[0];
-        Assert.Equal(["loss_g"], now.Metrics.Keys);
-        Assert.False(now.HasValue);
-        var before = ResultsJson
-            .Read<Sweep>("""{"id": "a-1", "status": {"trials": [{"metrics": {"loss_d": "NaN"}}]}}""")
-            .Status.Trials[0];
-        Assert.Equal(double.NaN, before.Metrics["loss_d"]);
+        using var json = JsonDocument.Parse(ResultsJson.Write(new Trial()));
+        Assert.Equal(0, json.RootElement.GetProperty("step").GetInt32());
+        Assert.Equal(0, json.RootElement.GetProperty("devices").GetArrayLength());
+        Assert.False(json.RootElement.TryGetProperty("rank", out _));
     }
+
+    [Theory]
+    [InlineData("{")]
+    [InlineData("{null")]
+    [InlineData("[]")]
+    public void Other_texts_are_invalid_data(string text) =>
+        Assert.Throws<InvalidDataException>(() => ResultsJson.Read<Sweep>(text));
 }

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -20,25 +19,7 @@ internal static class CheckpointCommands
         ).Checkpoints;
         if (terminal.Json)
         {
-            terminal.WriteJson(
-                new JsonObject
-                {
-                    ["checkpoints"] = new JsonArray([
-                        .. checkpoints.Select(checkpoint => new JsonObject
-                        {
-                            ["trial_id"] = checkpoint.TrialId,
-                            ["name"] = checkpoint.Name,
-                            ["path"] = checkpoint.Path,
-                            ["step"] = checkpoint.Step,
-                            ["epoch"] = checkpoint.Epoch,
-                            ["metrics"] = SweepJson.Metrics(checkpoint.Metrics),
-                            ["weights_sha256"] = checkpoint.WeightsSha256,
-                            ["state_sha256"] = checkpoint.StateSha256,
-                            ["written_at"] = checkpoint.WrittenAt?.ToDateTimeOffset().ToString("O"),
-                        }),
-                    ]),
-                }
-            );
+            terminal.WriteJson(new Protocol.V1.ListCheckpointsResponse { Checkpoints = { checkpoints } });
             return ExitCode.Ok;
         }
 

@@ -24,7 +24,7 @@ internal static class HistoryCommand
         {
             if (terminal.Json)
             {
-                terminal.WriteJson(SweepJson.From(report));
+                terminal.WriteJson(report);
             }
             else
             {

@@ -24,7 +24,7 @@ internal static class LogsCommand
         {
             if (terminal.Json)
             {
-                terminal.WriteJson(SweepJson.Message(line)!);
+                terminal.WriteJson(line);
             }
             else
             {

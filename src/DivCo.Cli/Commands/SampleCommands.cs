@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -19,7 +18,7 @@ internal static class SampleCommands
         ).Samples;
         if (terminal.Json)
         {
-            terminal.WriteJson(new JsonObject { ["samples"] = new JsonArray([.. samples.Select(SweepJson.Message)]) });
+            terminal.WriteJson(new Protocol.V1.ListSamplesResponse { Samples = { samples } });
             return ExitCode.Ok;
         }
 

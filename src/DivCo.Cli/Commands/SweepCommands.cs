@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -78,7 +79,7 @@ internal static class SweepCommands
         {
             await foreach (var sweep in revisions)
             {
-                terminal.WriteJson(SweepJson.From(last = sweep));
+                terminal.WriteJson(last = sweep);
             }
 
             return GetExitCode(last!);
@@ -104,7 +105,7 @@ internal static class SweepCommands
             : null;
         if (terminal.Json)
         {
-            terminal.WriteJson(trial is null ? SweepJson.From(sweep, withSpec: true) : SweepJson.From(trial));
+            terminal.WriteJson((IMessage?)trial ?? sweep);
             return ExitCode.Ok;
         }
 
@@ -158,12 +159,7 @@ internal static class SweepCommands
 
         if (terminal.Json)
         {
-            terminal.WriteJson(
-                new System.Text.Json.Nodes.JsonObject
-                {
-                    ["sweeps"] = new System.Text.Json.Nodes.JsonArray([.. sweeps.Select(Summary)]),
-                }
-            );
+            terminal.WriteJson(new ListSweepsResponse { Sweeps = { sweeps } });
             return ExitCode.Ok;
         }
 
@@ -288,18 +284,11 @@ internal static class SweepCommands
             Environment.GetEnvironmentVariable("DIVCO_TOKEN")
         );
 
-    private static System.Text.Json.Nodes.JsonObject Summary(Sweep sweep)
-    {
-        var json = SweepJson.From(sweep);
-        json.Remove("trials");
-        return json;
-    }
-
     public static ExitCode WriteState(Sweep sweep, Terminal terminal)
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.From(sweep));
+            terminal.WriteJson(sweep);
         }
         else
         {

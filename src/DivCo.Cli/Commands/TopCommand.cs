@@ -25,7 +25,7 @@ internal static class TopCommand
             terminal.WriteJson(
                 new JsonObject
                 {
-                    ["sweeps"] = new JsonArray([.. first.Sweeps.Select(sweep => SweepJson.From(sweep))]),
+                    ["sweeps"] = new JsonArray([.. first.Sweeps.Select(SweepJson.Message)]),
                     ["devices"] = new JsonArray([.. first.Devices.Select(SweepJson.Message)]),
                     ["warnings"] = new JsonArray([.. first.Warnings.Select(warning => (JsonNode)warning)]),
                 }

@@ -28,7 +28,7 @@ internal static class WhyCommand
         );
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.Message(trial)!);
+            terminal.WriteJson(trial);
             return ExitCode.Ok;
         }
 
@@ -77,7 +77,7 @@ internal static class WhyCommand
         );
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.From(sweep));
+            terminal.WriteJson(sweep);
             return ExitCode.Ok;
         }
 

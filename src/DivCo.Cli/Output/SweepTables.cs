@@ -96,7 +96,7 @@ internal static class SweepTables
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(SweepJson.From(sweep));
+            terminal.WriteJson(sweep);
         }
         else
         {

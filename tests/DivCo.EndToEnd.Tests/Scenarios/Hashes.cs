@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -12,13 +13,7 @@ internal sealed record Hashes(string Weights, string State)
     public static Hashes From(CommandResult run)
     {
         run.MustSucceed();
-        var trial = run.Json.GetProperty("trials").EnumerateArray().Single();
-        var hashes = new Hashes(
-            trial.GetProperty("weights_sha256").GetString()!,
-            trial.GetProperty("state_sha256").GetString()!
-        );
-        MustBeOf(trial.GetProperty("checkpoint").GetString()!, hashes);
-        return hashes;
+        return From(ResultsJson.Read<Sweep>(run.Json.GetRawText()));
     }
 
     /// <summary>Reads the hashes of the last checkpoint of the only trial.</summary>

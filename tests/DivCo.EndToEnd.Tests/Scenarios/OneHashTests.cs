@@ -32,9 +32,9 @@ public sealed partial class OneHashTests
         await using var scenario = new Scenario();
         var spec = scenario.Write("tiny.yaml", Specs.Tiny());
         var alone = await Run(scenario, spec, workers: 1, processes: 1, devices: 1);
-        var answer = alone.Json;
+        var answer = alone.Json.GetProperty("status");
         var trial = answer.GetProperty("trials").EnumerateArray().Single();
-        Assert.Equal("succeeded", trial.GetProperty("state").GetString());
+        Assert.Equal("STATE_SUCCEEDED", trial.GetProperty("state").GetString());
         Assert.Equal(12, trial.GetProperty("steps").GetInt32());
         Assert.Equal(trial.GetProperty("id").GetString(), answer.GetProperty("best").GetString());
         Assert.Equal(

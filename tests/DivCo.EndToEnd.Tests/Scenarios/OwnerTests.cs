@@ -49,8 +49,9 @@ public sealed class OwnerTests
             bob.DeleteAsync(new DeleteSweepRequest { Id = "hers" }, cancellationToken: Cancellation).ResponseAsync
         );
         var listed = await scenario.Run("list", "--output", "json");
-        Assert.Equal("alice", listed.Json.GetProperty("sweeps")[0].GetProperty("submitted_by").GetString());
-        Assert.Equal("vision", listed.Json.GetProperty("sweeps")[0].GetProperty("team").GetString());
+        var status = listed.Json.GetProperty("sweeps")[0].GetProperty("status");
+        Assert.Equal("alice", status.GetProperty("submitted_by").GetString());
+        Assert.Equal("vision", status.GetProperty("team").GetString());
 
         // Bob's browser must get the same refusal, even from a server other than the one where he logged in.
         var south = await scenario.Server("south", options: options);
