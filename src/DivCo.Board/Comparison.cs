@@ -2,6 +2,7 @@ using System.Text.Json;
 using DivCo.Board.Pages;
 using DivCo.Protocol;
 using Google.Protobuf;
+using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Board;
 
@@ -20,20 +21,19 @@ internal static class Comparison
         return await Html.Page<ComparePage>(call, new { Trials = chosen, Settings = Differences(chosen) });
     }
 
-    /// <summary>Returns a CSV file with the settings that differ, and all metrics.</summary>
+    /// <summary>Returns the trials as CSV. All settings that differ count as parameters, even if no sweep searched them.</summary>
     public static async Task<IResult> Csv(Api cluster, string trials)
     {
         var chosen = await Find(cluster, trials);
-        var settings = Differences(chosen, isExact: true);
-        var rows = chosen.Select(
-            (one, i) =>
-                TrialCsv.Row(
-                    one.Sweep,
-                    one.Trial,
-                    settings.Select(setting => KeyValuePair.Create(setting.Name, setting.Values[i]))
-                )
-        );
-        return TrialCsv.Send(rows, "compared-trials.csv");
+        foreach (var (name, values) in Differences(chosen, isExact: true))
+        {
+            foreach (var (one, value) in chosen.Zip(values))
+            {
+                one.Trial.Parameters[name] = Value.ForString(value);
+            }
+        }
+
+        return SweepEndpoints.SendCsv(chosen.Select(one => one.Trial), "compared-trials.csv");
     }
 
     public static async Task<IResult> History(HttpContext call, Api cluster, string trials)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using DivCo.Board.Pages;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -120,11 +121,11 @@ internal static class SweepEndpoints
     {
         var sweep = await cluster.GetSweep(id);
         var (trials, _) = await cluster.GetChangedTrials(sweep, after: 0);
-        var rows = trials
-            .OrderBy(DisplayText.Index)
-            .Select(trial => TrialCsv.Row(sweep, trial, TrialCsv.Searched(sweep, trial)));
-        return TrialCsv.Send(rows, $"{id}-trials.csv");
+        return SendCsv(trials.OrderBy(DisplayText.Index), $"{id}-trials.csv");
     }
+
+    public static IResult SendCsv(IEnumerable<Trial> trials, string name) =>
+        Results.File(Encoding.UTF8.GetBytes(TrialsCsv.Write([.. trials])), "text/csv; charset=utf-8", name);
 
     /// <summary>Returns learning curves: the sweep's metric at each step, for some trials.</summary>
     /// <param name="trials">Indices of the trials, separated by commas.</param>

@@ -99,6 +99,13 @@ public static class MetricNames
         .. EvaluatedHigher,
     ];
 
+    /// <summary>Returns each name once, in the order of <see cref="All"/>. Other names follow alphabetically.</summary>
+    public static string[] Sort(IEnumerable<string> names)
+    {
+        var given = names.ToHashSet();
+        return [.. All.Where(given.Contains), .. given.Except(All).Order(StringComparer.Ordinal)];
+    }
+
     private static readonly Dictionary<string, string> _elsewhere = new()
     {
         ["fid"] = "frechet_distance",

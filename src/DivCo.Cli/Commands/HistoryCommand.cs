@@ -34,12 +34,7 @@ internal static class HistoryCommand
 
         if (!terminal.Json)
         {
-            var reported = reports.SelectMany(report => report.Metrics.Keys).ToHashSet();
-            string[] names =
-            [
-                .. MetricNames.All.Where(reported.Contains),
-                .. reported.Except(MetricNames.All).Order(StringComparer.Ordinal),
-            ];
+            var names = MetricNames.Sort(reports.SelectMany(report => report.Metrics.Keys));
             terminal.Out.WriteLine(string.Join(',', ["step", "at", .. names]));
             foreach (var report in reports)
             {

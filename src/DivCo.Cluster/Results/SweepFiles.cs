@@ -104,7 +104,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
             }
 
             await Replace("sweep.json", ResultsJson.Write(sweep) + "\n");
-            await Replace("trials.csv", TrialsCsv.Write(sweep));
+            await Replace("trials.csv", TrialsCsv.Write(sweep.Status.Trials));
             await Replace("optuna.log", OptunaJournal.Write(sweep, _histories));
 
             // The history is large, so write it only when a trial has ended. A resumed trial can end again with a new revision, so compare the

@@ -49,7 +49,7 @@ internal sealed class SweepReader(
             return null;
         }
 
-        var view = SweepView.CreateFullTrial(id, state, state.Trials[index], Rank(state), live, options);
+        var view = SweepView.CreateTrial(id, state, state.Trials[index], Rank(state), live, options);
         view.Events.AddRange(await GetTrialGrain(index).Events());
         return view;
     }

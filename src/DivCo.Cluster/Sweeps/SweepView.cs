@@ -83,7 +83,7 @@ internal static class SweepView
         if (trials.Count > 0)
         {
             var ranking = TrialRanking.Create(state);
-            status.Trials.AddRange(trials.Select(trial => CreateFullTrial(id, state, trial, ranking, live, options)));
+            status.Trials.AddRange(trials.Select(trial => CreateTrial(id, state, trial, ranking, live, options)));
         }
 
         return new Sweep
@@ -96,7 +96,6 @@ internal static class SweepView
         int Count(TrialPhase phase) => state.Trials.Count(trial => trial.Phase == phase);
     }
 
-    /// <summary>Returns a page of trials, without their devices and checkpoints.</summary>
     public static ListTrialsResponse CreatePage(
         string id,
         ListTrialsRequest request,
@@ -115,7 +114,7 @@ internal static class SweepView
         );
         return new ListTrialsResponse
         {
-            Trials = { page.Select(trial => CreateTrialSummary(id, state, trial, ranking, live, options)) },
+            Trials = { page.Select(trial => CreateTrial(id, state, trial, ranking, live, options)) },
             NextPageToken = next,
             Revision = (ulong)live.Revision,
         };
@@ -135,27 +134,7 @@ internal static class SweepView
             WrittenAt = entry.WrittenAt.ToTimestamp(),
         };
 
-    /// <summary>Returns a trial with its devices and its newest checkpoint.</summary>
-    public static Trial CreateFullTrial(
-        string sweep,
-        CoordinatorState state,
-        TrialRecord trial,
-        TrialRanking ranking,
-        LiveTrials live,
-        ServerOptions options
-    )
-    {
-        var view = CreateTrialSummary(sweep, state, trial, ranking, live, options);
-        view.Devices.AddRange(trial.Devices);
-        view.Checkpoint =
-            trial.Checkpoints.Count > 0
-                ? Create(new TrialId(sweep, trial.Index), trial.Checkpoints[^1], options)
-                : null;
-        return view;
-    }
-
-    /// <summary>Returns the part of a trial that tables and charts show.</summary>
-    public static Trial CreateTrialSummary(
+    public static Trial CreateTrial(
         string sweep,
         CoordinatorState state,
         TrialRecord trial,
@@ -173,6 +152,7 @@ internal static class SweepView
             Step = trial.Step,
             Steps = SweepPlan.GetLastStep(state.Spec!, trial),
             Metrics = { trial.Metrics },
+            Devices = { trial.Devices },
             Epoch = trial.Epoch,
             Collapse = trial.Collapse.Found is { } found
                 ? new Protocol.V1.Collapse
@@ -218,6 +198,7 @@ internal static class SweepView
 
         if (trial.Checkpoints.Count > 0)
         {
+            view.Checkpoint = Create(id, trial.Checkpoints[^1], options);
             view.Sample = Path.Combine(
                 options.GetTrialFolders(id).Samples,
                 $"step-{trial.Checkpoints[^1].Step:000000}.png"

@@ -93,7 +93,7 @@ public sealed class SweepApiTests
         );
         Assert.Equal((whole.Status.Best, whole.Status.BestValue), (listed[0].Id, listed[0].Value));
         Assert.All(listed, trial =>
-            Assert.True(trial.Checkpoint is null && trial.Sample != "" && trial.StartedAt <= trial.EndedAt)
+            Assert.True(trial.Checkpoint is not null && trial.Sample != "" && trial.StartedAt <= trial.EndedAt)
         );
         Assert.Empty(
             (

@@ -1,0 +1,81 @@
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Parquet;
+using Parquet.Schema;
+
+namespace DivCo.Cluster.Results;
+
+/// <summary>Writer of history.parquet: everything the trials reported during training, one row per trial and step.</summary>
+internal static class HistoryTable
+{
+    /// <summary>Rows per row group: enough to compress well, few enough to fit in memory.</summary>
+    private const int RowsOfGroup = 50_000;
+
+    /// <param name="metricsOf">Returns the path of a trial's metrics file, given the trial's index.</param>
+    public static async Task Write(string path, Sweep sweep, Func<int, string> metricsOf)
+    {
+        var names = MetricNames.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
+        DataField[] fields =
+        [
+            new DataField<int>("trial"),
+            new DataField<int>("step"),
+            new DateTimeDataField(
+                "at",
+                DateTimeFormat.DateAndTime,
+                isAdjustedToUTC: true,
+                unit: null,
+                isNullable: true
+            ),
+            .. names.Select(name => new DataField<double?>(name)),
+        ];
+        await using (var file = File.Create(path + ".next"))
+        {
+            await using var writer = await ParquetWriter.CreateAsync(new ParquetSchema(fields), file);
+            var rows = new List<(int Trial, MetricsLine Line)>();
+            foreach (var trial in sweep.Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index))
+            {
+                await foreach (
+                    var line in new MetricsReader(metricsOf(trial), afterStep: 0).Read(CancellationToken.None)
+                )
+                {
+                    rows.Add((trial, line));
+                    if (rows.Count == RowsOfGroup)
+                    {
+                        await WriteGroup(writer, fields, names, rows);
+                        rows.Clear();
+                    }
+                }
+            }
+
+            await WriteGroup(writer, fields, names, rows);
+        }
+
+        File.Move(path + ".next", path, overwrite: true);
+    }
+
+    private static async Task WriteGroup(
+        ParquetWriter writer,
+        DataField[] fields,
+        string[] names,
+        List<(int Trial, MetricsLine Line)> rows
+    )
+    {
+        using var group = writer.CreateRowGroup();
+        await group.WriteAsync<int>(fields[0], rows.Select(row => row.Trial).ToArray());
+        await group.WriteAsync<int>(fields[1], rows.Select(row => row.Line.Step).ToArray());
+        await group.WriteAsync<DateTime>(fields[2], rows.Select(row => row.Line.At?.UtcDateTime).ToArray());
+        for (var i = 0; i < names.Length; i++)
+        {
+            await group.WriteAsync<double>(
+                fields[3 + i],
+                rows.Select(row =>
+                        row.Line.Metrics.TryGetValue(names[i], out var value) && double.IsFinite(value)
+                            ? value
+                            : (double?)null
+                    )
+                    .ToArray()
+            );
+        }
+    }
+}

@@ -1,0 +1,62 @@
+using System.Globalization;
+using System.Text;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Protocol;
+
+/// <summary>The table of trials.csv and of the page's downloads: one line per trial, with its parameters and latest metrics.</summary>
+public static class TrialsCsv
+{
+    public static string Write(IReadOnlyList<Trial> trials)
+    {
+        var parameters = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
+        var metrics = MetricNames.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
+        Column[] columns =
+        [
+            new("sweep", trial => TrialId.Parse(trial.Id).Sweep),
+            new("trial", trial => TrialId.Parse(trial.Id).Index),
+            new("state", trial => trial.State.ToString().ToLowerInvariant()),
+            new("value", trial => trial.HasValue ? trial.Value : null),
+            new("step", trial => trial.Step),
+            new("steps", trial => trial.Steps),
+            .. parameters.Select(name => new Column($"params.{name}", trial =>
+                trial.Parameters.GetValueOrDefault(name)
+            )),
+            .. metrics.Select(name => new Column($"metrics.{name}", trial =>
+                trial.Metrics.GetValueOrDefault(name, double.NaN)
+            )),
+            new("started_at", trial => trial.StartedAt),
+            new("ended_at", trial => trial.EndedAt),
+            new("collapsed_at", trial => trial.Collapse?.Step),
+            new("checkpoint", trial => trial.Checkpoint?.Path),
+            new("weights_sha256", trial => trial.Checkpoint?.WeightsSha256),
+            new("reason", trial => trial.Reason),
+            new("rank", trial => trial.HasRank ? trial.Rank : null),
+        ];
+        var csv = new StringBuilder().AppendJoin(',', columns.Select(column => Cell(column.Name))).Append('\n');
+        foreach (var trial in trials)
+        {
+            csv.AppendJoin(',', columns.Select(column => Cell(column.Read(trial)))).Append('\n');
+        }
+
+        return csv.ToString();
+    }
+
+    private static string Cell(object? value)
+    {
+        var text = value switch
+        {
+            null or Value { KindCase: Value.KindOneofCase.None or Value.KindOneofCase.NullValue } => "",
+            double number when !double.IsFinite(number) => "",
+            Value { HasStringValue: true } word => word.StringValue,
+            Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture),
+            _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
+        };
+        return text.AsSpan().ContainsAny(",\"\r\n")
+            ? $"\"{text.Replace("\"", "\"\"", StringComparison.Ordinal)}\""
+            : text;
+    }
+
+    private sealed record Column(string Name, Func<Trial, object?> Read);
+}

@@ -1,0 +1,34 @@
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Protocol.Tests;
+
+public sealed class TrialsCsvTests
+{
+    [Fact]
+    public void Numbers_have_all_digits_texts_are_quoted_and_missing_cells_are_empty()
+    {
+        var first = new Trial
+        {
+            Id = "a/0",
+            State = State.Running,
+            Parameters = { ["tau"] = Value.ForNumber(0.1 + 0.2), ["objective"] = Value.ForString("none") },
+            Metrics = { ["loss_g"] = double.NaN },
+            Reason = "a, \"b\"",
+        };
+        var second = new Trial
+        {
+            Id = "b/1",
+            State = State.Paused,
+            Parameters = { ["flip"] = Value.ForBool(true) },
+            Metrics = { ["loss_g"] = 1 / 3.0 },
+        };
+        Assert.Equal(
+            [
+                "a,0,running,,0,0,,none,0.30000000000000004,,,,,,,\"a, \"\"b\"\"\",",
+                "b,1,paused,,0,0,true,,,0.3333333333333333,,,,,,,",
+            ],
+            TrialsCsv.Write([first, second]).Split('\n')[1..^1]
+        );
+    }
+}
