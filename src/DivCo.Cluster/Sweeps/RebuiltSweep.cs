@@ -86,8 +86,8 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         var (latest, evaluated) = (new LatestMetrics(), new List<CheckpointEntry>());
         foreach (var line in results.Reports)
         {
-            latest.Add(line.Step, line.Metrics);
-            if (line.Metrics.ContainsKey(MetricNames.Diversity)) // only checkpoints have this metric
+            latest.Add(line);
+            if (line.Kind == LineKind.Checkpoint)
             {
                 evaluated.Add(
                     new CheckpointEntry("", "", "", line.Step, line.Epoch, line.Metrics.ToDictionary(), "", "", default)

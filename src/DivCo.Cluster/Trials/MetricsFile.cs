@@ -26,7 +26,7 @@ internal sealed class MetricsFile(string path)
     private const int TailBytes = 4 << 20;
 
     /// <summary>Bytes that only the line of a checkpoint contains. Searching for them is much faster than parsing every line.</summary>
-    private static readonly byte[] _checkpointMark = Encoding.UTF8.GetBytes($"\"{MetricNames.Diversity}\":");
+    private static readonly byte[] _checkpointMark = [.. "\"kind\":\"checkpoint\""u8];
 
     private SafeFileHandle? _file;
 
@@ -61,7 +61,7 @@ internal sealed class MetricsFile(string path)
                         .Reverse()
                 )
                 {
-                    latest.Add(line.Step, line.Metrics, line.At);
+                    latest.Add(line);
                 }
             }
 
@@ -84,17 +84,10 @@ internal sealed class MetricsFile(string path)
 
     /// <exception cref="IOException">The line can't be written now. The caller may try again.</exception>
     /// <exception cref="UnauthorizedAccessException">The line can't be written now. The caller may try again.</exception>
-    public async Task Append(
-        TrialId trial,
-        uint epoch,
-        int step,
-        IReadOnlyDictionary<string, double> metrics,
-        DateTimeOffset at
-    )
+    public async Task Append(MetricsLine line)
     {
         var file = _file ??= Open();
-        var entry = new MetricsLine(trial.ToString(), step, epoch, metrics);
-        var content = entry.Write();
+        var content = (line with { At = null }).Write();
         if (content == _last)
         {
             return;
@@ -102,7 +95,7 @@ internal sealed class MetricsFile(string path)
 
         // First remove the partial line that a failed attempt may have left. A file can be truncated even if the disk is full.
         RandomAccess.SetLength(file, _end);
-        var bytes = Encoding.UTF8.GetBytes((entry with { At = at }).Write() + "\n");
+        var bytes = Encoding.UTF8.GetBytes(line.Write() + "\n");
         await RandomAccess.WriteAsync(file, bytes, _end);
         (_end, _last) = (_end + bytes.Length, content);
     }
@@ -160,7 +153,7 @@ internal sealed class MetricsFile(string path)
                 continue;
             }
 
-            if (!line.Metrics.ContainsKey(MetricNames.Diversity))
+            if (line.Kind == LineKind.Losses)
             {
                 end = begin + bytes.Length + 1;
                 break;

@@ -104,12 +104,31 @@ internal sealed class MetricsReader(string path, int afterStep)
     }
 }
 
+/// <summary>The two kinds of lines in metrics.jsonl.</summary>
+internal enum LineKind
+{
+    Losses,
+
+    /// <summary>Metrics of a checkpoint. They may come after the losses of later steps, and again when an evaluation adds to them.</summary>
+    Checkpoint,
+}
+
 /// <summary>A line of metrics.jsonl: the metrics that a trial reported at one step.</summary>
-internal sealed record MetricsLine(string Trial, int Step, uint Epoch, IReadOnlyDictionary<string, double> Metrics)
+internal sealed record MetricsLine(
+    string Trial,
+    int Step,
+    uint Epoch,
+    LineKind Kind,
+    IReadOnlyDictionary<string, double> Metrics
+)
 {
     private static readonly JsonSerializerOptions _json = new(JsonSerializerDefaults.Web)
     {
-        Converters = { new NonFiniteAsNullConverter() },
+        Converters =
+        {
+            new NonFiniteAsNullConverter(),
+            new JsonStringEnumConverter<LineKind>(JsonNamingPolicy.SnakeCaseLower),
+        },
         DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
     };
 

@@ -150,7 +150,7 @@ internal static class ResultReuse
         uint epoch
     ) =>
         from line in reports
-        where IsOfCheckpoint(line) && !kept.Contains(line.Step)
+        where line.Kind == LineKind.Checkpoint && !kept.Contains(line.Step)
         group line by line.Step into step
         let metrics = step.SelectMany(line => line.Metrics)
             .GroupBy(metric => metric.Key, metric => metric.Value)
@@ -169,9 +169,6 @@ internal static class ResultReuse
         {
             HasOnlyMetrics = true,
         };
-
-    /// <summary>Returns true if a line has the metrics of a checkpoint. Only such lines include the variance of samples.</summary>
-    private static bool IsOfCheckpoint(MetricsLine line) => line.Metrics.ContainsKey(MetricNames.SampleVariance);
 
     /// <summary>Returns why the trial wouldn't compute the weights of a checkpoint. Null if it would.</summary>
     private static string? FindObstacle(
@@ -214,6 +211,7 @@ internal static class ResultReuse
                 $"{earlier.Id}",
                 checkpoint.Manifest.Step,
                 checkpoint.Manifest.Epoch,
+                LineKind.Checkpoint,
                 checkpoint.Metrics
             );
         return
@@ -221,10 +219,12 @@ internal static class ResultReuse
             .. history
                 .Concat(ofCheckpoints)
                 .Where(line =>
-                    IsOfCheckpoint(line) ? valid.Samples && HasCheckpoint(trial, line.Step) : IsReported(line.Step)
+                    line.Kind == LineKind.Checkpoint
+                        ? valid.Samples && HasCheckpoint(trial, line.Step)
+                        : IsReported(line.Step)
                 )
                 .Select(valid.Filter)
-                .DistinctBy(line => (line.Step, IsOfCheckpoint(line), line.Metrics.Count)),
+                .DistinctBy(line => (line.Step, line.Kind, line.Metrics.Count)),
         ];
 
         // If the earlier trial reported its losses at other steps, those are better than none.
@@ -233,7 +233,7 @@ internal static class ResultReuse
     }
 
     private static string? DescribeHistory(TrainedTrial earlier, IReadOnlyList<MetricsLine> history) =>
-        history.All(IsOfCheckpoint)
+        history.All(line => line.Kind == LineKind.Checkpoint)
             ? $"has only the losses of its checkpoints, because {earlier.Id} has no others in its metrics.jsonl"
             : null;
 
@@ -246,7 +246,7 @@ internal static class ResultReuse
     )
     {
         var known = reports
-            .Where(line => IsOfCheckpoint(line) && need.Metrics.All(line.Metrics.ContainsKey))
+            .Where(line => line.Kind == LineKind.Checkpoint && need.Metrics.All(line.Metrics.ContainsKey))
             .Select(line => line.Step)
             .ToHashSet();
         var newest = checkpoints[^1].Manifest.Step;

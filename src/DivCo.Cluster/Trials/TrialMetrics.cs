@@ -48,7 +48,7 @@ internal sealed class TrialMetrics
         {
             if (step > _latest.StepOfLosses)
             {
-                await Add(epoch, step, metrics);
+                await Add(epoch, step, LineKind.Losses, metrics);
             }
         }
     }
@@ -59,7 +59,7 @@ internal sealed class TrialMetrics
         var known = _checkpoints ??= await _file.CountCheckpointMetrics();
         if (checkpoint.HasMetrics && checkpoint.Metrics.Count > known.GetValueOrDefault(checkpoint.Step))
         {
-            await Add(epoch, checkpoint.Step, checkpoint.Metrics);
+            await Add(epoch, checkpoint.Step, LineKind.Checkpoint, checkpoint.Metrics);
             known[checkpoint.Step] = checkpoint.Metrics.Count;
         }
     }
@@ -71,8 +71,8 @@ internal sealed class TrialMetrics
         (_latest, _checkpoints) = (new LatestMetrics(), null);
         foreach (var line in lines)
         {
-            await _file.Append(_id, line.Epoch, line.Step, line.Metrics, line.At ?? _time.GetUtcNow());
-            _latest.Add(line.Step, line.Metrics);
+            await _file.Append(line with { Trial = $"{_id}", At = line.At ?? _time.GetUtcNow() });
+            _latest.Add(line with { At = null });
         }
 
         BumpRevision();
@@ -98,11 +98,11 @@ internal sealed class TrialMetrics
     /// <summary>Closes the file. The next report opens it again.</summary>
     public void Close() => _file.Close();
 
-    private async Task Add(uint epoch, int step, Dictionary<string, double> metrics)
+    private async Task Add(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics)
     {
-        var now = _time.GetUtcNow();
-        await _file.Append(_id, epoch, step, metrics, now);
-        _latest.Add(step, metrics, now);
+        var line = new MetricsLine($"{_id}", step, epoch, kind, metrics) { At = _time.GetUtcNow() };
+        await _file.Append(line);
+        _latest.Add(line);
         BumpRevision();
     }
 }
@@ -128,20 +128,20 @@ internal sealed class LatestMetrics
     public Dictionary<string, double> Values =>
         _metrics.ToDictionary(metric => metric.Key, metric => metric.Value.Value);
 
-    public void Add(int step, IReadOnlyDictionary<string, double> metrics, DateTimeOffset? at = null)
+    public void Add(MetricsLine line)
     {
-        Step = Math.Max(Step, step);
-        At = at ?? At;
-        if (!metrics.ContainsKey(MetricNames.Diversity))
+        Step = Math.Max(Step, line.Step);
+        At = line.At ?? At;
+        if (line.Kind == LineKind.Losses)
         {
-            StepOfLosses = Math.Max(StepOfLosses, step);
+            StepOfLosses = Math.Max(StepOfLosses, line.Step);
         }
 
-        foreach (var (name, value) in metrics)
+        foreach (var (name, value) in line.Metrics)
         {
-            if (!_metrics.TryGetValue(name, out var known) || step >= known.Step)
+            if (!_metrics.TryGetValue(name, out var known) || line.Step >= known.Step)
             {
-                _metrics[name] = (step, value);
+                _metrics[name] = (line.Step, value);
             }
         }
     }

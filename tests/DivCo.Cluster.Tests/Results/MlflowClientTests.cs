@@ -32,6 +32,7 @@ public sealed class MlflowClientTests
                     "demo/0",
                     step,
                     1,
+                    LineKind.Losses,
                     new Dictionary<string, double>
                     {
                         ["loss_g"] = step,
@@ -74,7 +75,13 @@ public sealed class MlflowClientTests
                 Enumerable
                     .Range(part * LinesOfPart + 1, LinesOfPart)
                     .Select(step =>
-                        new MetricsLine("demo/0", step, 1, new Dictionary<string, double> { ["loss_g"] = step }).Write()
+                        new MetricsLine(
+                            "demo/0",
+                            step,
+                            1,
+                            LineKind.Losses,
+                            new Dictionary<string, double> { ["loss_g"] = step }
+                        ).Write()
                     ),
                 TestContext.Current.CancellationToken
             );

@@ -5,7 +5,6 @@ using System.Text.Json;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -124,7 +123,9 @@ public sealed class OtherToolsTests : IDisposable
                     values["diversity"] = double.NaN;
                 }
 
-                await metrics.Append(TrialId.Parse(trial.Id), 1, step, values, Start.AddSeconds(step));
+                await metrics.Append(
+                    new MetricsLine(trial.Id, step, 1, LineKind.Losses, values) { At = Start.AddSeconds(step) }
+                );
             }
         }
 

@@ -3,13 +3,13 @@ using System.Text.Json;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Microsoft.Extensions.Logging.Abstractions;
 using Parquet;
+using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Results;
 
@@ -190,11 +190,11 @@ public sealed class SweepFilesTests : IDisposable
 
     private Task Report(int step, string metric, double value, uint epoch = 1) =>
         new MetricsFile(Path.Combine(_folder.Path, "demo", "trials", "0", "metrics.jsonl")).Append(
-            TrialId.Parse("demo/0"),
-            epoch,
-            step,
-            new Dictionary<string, double> { [metric] = value },
-            _start.AddSeconds(step)
+            OfLosses(step, (metric, value)) with
+            {
+                Epoch = epoch,
+                At = _start.AddSeconds(step),
+            }
         );
 
     internal static Sweep Sweep()

@@ -136,11 +136,13 @@ public sealed class RebuiltSweepTests : IDisposable
 
         if (!trial.Stop)
         {
-            lines.Add(new MetricsLine($"s/{trial.Index}", step, 1, metrics));
+            lines.Add(
+                new MetricsLine($"s/{trial.Index}", step, 1, diverges ? LineKind.Losses : LineKind.Checkpoint, metrics)
+            );
         }
 
         var latest = new LatestMetrics();
-        lines.ForEach(line => latest.Add(line.Step, line.Metrics));
+        lines.ForEach(latest.Add);
         var phase =
             diverges ? TrialPhase.Failed
             : trial.Stop ? TrialPhase.Stopped

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Trials;
+using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -8,9 +9,9 @@ public sealed class LatestMetricsTests
     public void A_late_checkpoint_replaces_the_one_before_it_and_nothing_of_later_steps()
     {
         var latest = new LatestMetrics();
-        latest.Add(50, new Dictionary<string, double> { ["diversity"] = 0.5, ["loss_g"] = 5 });
-        latest.Add(120, new Dictionary<string, double> { ["loss_g"] = 3 });
-        latest.Add(100, new Dictionary<string, double> { ["diversity"] = 0.6, ["loss_g"] = 4 });
+        latest.Add(OfCheckpoint(50, ("diversity", 0.5), ("loss_g", 5)));
+        latest.Add(OfLosses(120, ("loss_g", 3)));
+        latest.Add(OfCheckpoint(100, ("diversity", 0.6), ("loss_g", 4)));
         Assert.Equal(120, latest.Step);
         Assert.Equal(new Dictionary<string, double> { ["diversity"] = 0.6, ["loss_g"] = 3 }, latest.Values);
     }
@@ -23,10 +24,10 @@ public sealed class LatestMetricsTests
     public void Losses_may_arrive_after_the_checkpoint_of_their_step()
     {
         var latest = new LatestMetrics();
-        latest.Add(18, new Dictionary<string, double> { ["loss_g"] = 5 });
-        latest.Add(20, new Dictionary<string, double> { ["diversity"] = 0.5, ["loss_g"] = 4 });
+        latest.Add(OfLosses(18, ("loss_g", 5)));
+        latest.Add(OfCheckpoint(20, ("diversity", 0.5), ("loss_g", 4)));
         Assert.Equal((20, 18), (latest.Step, latest.StepOfLosses));
-        latest.Add(20, new Dictionary<string, double> { ["loss_g"] = 4 });
+        latest.Add(OfLosses(20, ("loss_g", 4)));
         Assert.Equal(20, latest.StepOfLosses);
     }
 
@@ -34,8 +35,8 @@ public sealed class LatestMetricsTests
     public void A_repeated_report_of_a_step_replaces_the_first()
     {
         var latest = new LatestMetrics();
-        latest.Add(4, new Dictionary<string, double> { ["loss_g"] = 1 });
-        latest.Add(4, new Dictionary<string, double> { ["loss_g"] = 2 });
+        latest.Add(OfLosses(4, ("loss_g", 1)));
+        latest.Add(OfLosses(4, ("loss_g", 2)));
         Assert.Equal(2, latest.Values["loss_g"]);
     }
 }

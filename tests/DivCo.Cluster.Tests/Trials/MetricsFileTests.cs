@@ -1,13 +1,11 @@
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Trials;
 
 public sealed class MetricsFileTests : IDisposable
 {
-    private static readonly TrialId _trial = TrialId.Parse("t/0");
-
     private readonly TemporaryFolder _folder = new();
 
     private string Path => System.IO.Path.Combine(_folder.Path, "trials", "metrics.jsonl");
@@ -102,19 +100,13 @@ public sealed class MetricsFileTests : IDisposable
     {
         var file = new MetricsFile(Path);
         await Append(file, 2, 4, 6);
-        await file.Append(
-            _trial,
-            1,
-            4,
-            new Dictionary<string, double> { [MetricNames.Diversity] = 1 },
-            DateTimeOffset.UnixEpoch
-        );
+        await file.Append(OfCheckpoint(4, ("recall", 1)));
         await Append(file, 8);
         foreach (var _ in (int[])[1, 2])
         {
             await file.TruncateAfter(4);
             Assert.Equal([2, 4, 4], Steps());
-            Assert.Contains(MetricNames.Diversity, Lines()[^1]);
+            Assert.Contains("recall", Lines()[^1]);
         }
 
         await Append(file, 6);
@@ -134,13 +126,7 @@ public sealed class MetricsFileTests : IDisposable
     {
         foreach (var step in steps)
         {
-            await file.Append(
-                _trial,
-                epoch,
-                step,
-                new Dictionary<string, double> { ["loss"] = step },
-                DateTimeOffset.UnixEpoch.AddSeconds(step)
-            );
+            await file.Append(OfLosses(step, ("loss", step)) with { Epoch = epoch });
         }
     }
 

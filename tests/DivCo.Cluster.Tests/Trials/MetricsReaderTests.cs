@@ -1,6 +1,6 @@
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -35,13 +35,7 @@ public sealed class MetricsReaderTests : IDisposable
         var (file, reader) = (new MetricsFile(Path), new MetricsReader(Path, afterStep: 0));
         await Append(file, 10, 20);
         await Read(reader);
-        await file.Append(
-            new TrialId("t", 0),
-            1,
-            10,
-            new Dictionary<string, double> { ["diversity"] = double.NaN },
-            DateTimeOffset.UnixEpoch
-        );
+        await file.Append(OfCheckpoint(10, ("diversity", double.NaN)));
         Assert.Equal("10", await Read(reader));
     }
 
@@ -52,7 +46,7 @@ public sealed class MetricsReaderTests : IDisposable
         var metrics = Enumerable
             .Range(0, 5000)
             .ToDictionary(number => $"a_metric_with_a_long_name_{number}", number => (double)number);
-        var line = new MetricsLine("t/0", 10, 1, metrics) { At = DateTimeOffset.UnixEpoch }.Write();
+        var line = new MetricsLine("t/0", 10, 1, LineKind.Losses, metrics) { At = DateTimeOffset.UnixEpoch }.Write();
         await File.WriteAllTextAsync(Path, line[..70_000], TestContext.Current.CancellationToken);
         Assert.Equal("", await Read(reader));
         await File.WriteAllTextAsync(Path, line + "\n", TestContext.Current.CancellationToken);
@@ -65,13 +59,7 @@ public sealed class MetricsReaderTests : IDisposable
     {
         foreach (var step in steps)
         {
-            await file.Append(
-                new TrialId("t", 0),
-                1,
-                step,
-                new Dictionary<string, double> { ["loss_d"] = step },
-                DateTimeOffset.UnixEpoch.AddSeconds(step)
-            );
+            await file.Append(OfLosses(step, ("loss_d", step)));
         }
     }
 

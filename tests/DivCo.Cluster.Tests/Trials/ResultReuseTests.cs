@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -139,14 +140,14 @@ public sealed class ResultReuseTests
         (trial.ReportEvery, trial.Checkpoint.Every, trial.Evaluation) = (10, 20, new EvaluationSpec { Every = 40 });
         MetricsLine[] earlier =
         [
-            Line(10, ("loss_g", 1)),
-            Line(20, ("loss_g", 2)),
-            Line(20, ("loss_g", 2), ("sample_variance", 0.2)),
-            Line(40, ("loss_g", 4), ("sample_variance", 0.4)),
-            Line(40, ("loss_g", 4), ("sample_variance", 0.4), ("recall", 0.9)),
-            Line(60, ("loss_g", 6), ("sample_variance", 0.6), ("recall", 0.8)), // the earlier trial ended here, so it was evaluated
-            Line(65, ("loss_g", 7)),
-            Line(65, ("loss_g", 7), ("sample_variance", 0.7)),
+            OfLosses(10, ("loss_g", 1)),
+            OfLosses(20, ("loss_g", 2)),
+            OfCheckpoint(20, ("loss_g", 2), ("sample_variance", 0.2)),
+            OfCheckpoint(40, ("loss_g", 4), ("sample_variance", 0.4)),
+            OfCheckpoint(40, ("loss_g", 4), ("sample_variance", 0.4), ("recall", 0.9)),
+            OfCheckpoint(60, ("loss_g", 6), ("sample_variance", 0.6), ("recall", 0.8)), // the earlier trial ended here, so it was evaluated
+            OfLosses(65, ("loss_g", 7)),
+            OfCheckpoint(65, ("loss_g", 7), ("sample_variance", 0.7)),
         ];
 
         var last = Checkpoint(65) with
@@ -190,7 +191,7 @@ public sealed class ResultReuseTests
         var found = Decide(
             Order(Trial(100)),
             earlier,
-            [Line(90, ("loss_g", 1)), Line(90, ("sample_variance", 1))]
+            [OfLosses(90, ("loss_g", 1)), OfCheckpoint(90, ("sample_variance", 1))]
         ).Found!;
         Assert.Equal((false, 100), (found.IsWhole, found.Step));
         Assert.Empty(Assert.Single(found.Checkpoints).Metrics);
@@ -226,8 +227,8 @@ public sealed class ResultReuseTests
         spec.Trial.Evaluation = new() { Every = every };
         var history = Enumerable
             .Range(1, 10)
-            .Select(i => Line(10 * i, ("diversity", 1), ("sample_variance", 1)))
-            .Append(Line(100, ("loss_g", 1)));
+            .Select(i => OfCheckpoint(10 * i, ("diversity", 1), ("sample_variance", 1)))
+            .Append(OfLosses(100, ("loss_g", 1)));
         var order = Order(spec.Trial) with { Needs = [.. EarlyStopping.ListNeeds(spec, 100)] };
 
         var (found, remark) = Decide(
@@ -267,9 +268,6 @@ public sealed class ResultReuseTests
         (trial.Steps, trial.Evaluation) = (steps, null);
         return trial;
     }
-
-    private static MetricsLine Line(int step, params (string Name, double Value)[] metrics) =>
-        new("earlier/0", step, 1, metrics.ToDictionary(metric => metric.Name, metric => metric.Value));
 
     private static WrittenCheckpoint Checkpoint(int step) =>
         new(

@@ -41,7 +41,7 @@ public sealed class LastSaveTests
         Assert.Single(File.ReadLines(Path.Combine(scenario.Results, "job", "trials", "0", "metrics.jsonl")), line =>
             JsonSerializer.Deserialize<JsonElement>(line) is var report
             && report.GetProperty("step").GetInt32() == step
-            && report.GetProperty("metrics").TryGetProperty("diversity", out _)
+            && report.GetProperty("kind").ValueEquals("checkpoint")
         );
         var baseline = new BaselineRun(Specs.Tiny(steps: stopped.Status.Trials[0].Checkpoint.Step, every: Never));
         Assert.Equal(await baseline.Hashes(), Hashes.From(stopped));

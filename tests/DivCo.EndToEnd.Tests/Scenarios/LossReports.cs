@@ -64,7 +64,7 @@ internal sealed class LossReports(string results, string sweep)
         try
         {
             var entry = JsonSerializer.Deserialize<JsonElement>(line);
-            return entry.GetProperty("metrics").TryGetProperty("diversity", out _)
+            return entry.GetProperty("kind").ValueEquals("checkpoint")
                 ? null
                 : new LossReport(entry.GetProperty("step").GetInt32(), entry.GetProperty("epoch").GetUInt32());
         }

@@ -108,6 +108,6 @@ public sealed class StorageTests
     /// </summary>
     private static IEnumerable<int> Lines(Scenario scenario, bool ofCheckpoints) =>
         File.ReadLines(Path.Combine(scenario.Results, "paused", "trials", "0", "metrics.jsonl"))
-            .Where(line => line.Contains("diversity", StringComparison.Ordinal) == ofCheckpoints)
+            .Where(line => line.Contains("\"kind\":\"checkpoint\"", StringComparison.Ordinal) == ofCheckpoints)
             .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("step").GetInt32());
 }
