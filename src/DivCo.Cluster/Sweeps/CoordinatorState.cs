@@ -149,24 +149,23 @@ public sealed record TrialRecord
     [Id(5)]
     public string Reason { get; init; } = "";
 
+    /// <summary>
+    /// The trial's last report, without its checkpoints. A fact that is only shown needs no property here. Facts that decisions
+    /// change, such as <see cref="Phase"/> and <see cref="Step"/>, have one, and their values in the report may be out of date.
+    /// </summary>
     [Id(6)]
-    public uint Epoch { get; init; }
+    public TrialReport Report { get; init; } = TrialReport.None;
 
     [Id(7)]
     public int Step { get; init; }
 
-    [Id(8)]
-    public Dictionary<string, double> Metrics { get; init; } = [];
-
     /// <summary>True if the trial failed because a loss became NaN or infinite. A retry would fail at the same step.</summary>
-    internal bool HasDiverged => Phase == TrialPhase.Failed && CollapseMetrics.FindNotFinite(Metrics) is not null;
+    internal bool HasDiverged =>
+        Phase == TrialPhase.Failed && CollapseMetrics.FindNotFinite(Report.Metrics) is not null;
 
     /// <summary>The checkpoints that are kept, oldest first.</summary>
     [Id(9)]
     public IReadOnlyList<CheckpointEntry> Checkpoints { get; init; } = [];
-
-    [Id(10)]
-    public IReadOnlyList<string> Devices { get; init; } = [];
 
     /// <summary>Recent metrics that show whether the trial has collapsed.</summary>
     [Id(11)]
@@ -179,17 +178,6 @@ public sealed record TrialRecord
     /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
     [Id(15)]
     public DateTimeOffset? EndedAt { get; init; }
-
-    /// <summary>Why the trial waits, for example for devices or because a disk is full. Empty if it isn't waiting.</summary>
-    [Id(16)]
-    public string Waiting { get; init; } = "";
-
-    /// <summary>True if <see cref="Waiting"/> names a problem, such as a full disk. False if the trial only waits for its turn.</summary>
-    [Id(350)]
-    public bool HasProblem { get; init; }
-
-    [Id(21)]
-    public TrialConflict Conflict { get; init; }
 
     /// <summary>True if a user has allowed the queued trial to start over, in case it can't continue from its checkpoints.</summary>
     [Id(22)]
@@ -256,21 +244,6 @@ public sealed record TrialRecord
     [Id(301)]
     public int Retries { get; init; }
 
-    /// <summary>The steps that the trial didn't train, because it reused the results of an earlier trial. Null if there are none.</summary>
-    [Id(320)]
-    public ReusedSteps? Reused { get; init; }
-
-    /// <inheritdoc cref="TrialState.Remark"/>
-    [Id(321)]
-    public string? Remark { get; init; }
-
-    /// <summary>
-    /// Time that the trial has spent waiting, training and so on. Null if the trial
-    /// hasn't reported yet.
-    /// </summary>
-    [Id(360)]
-    public TrialTimes? Times { get; init; }
-
     /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>
     [JsonIgnore]
     [field: NonSerialized]
@@ -298,7 +271,7 @@ internal static class SweepPhases
     /// <summary>Returns true if a trial waits for a decision that no user has made yet.</summary>
     public static bool NeedsDecision(this CoordinatorState state, TrialRecord trial) =>
         trial is { Phase: TrialPhase.Queued, Stop: false }
-        && trial.Conflict switch
+        && trial.Report.Conflict switch
         {
             TrialConflict.None => false,
             TrialConflict.NotExact => !state.Inexact && !trial.MayStartOver,

@@ -64,7 +64,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
                 trial with
                 {
                     Resolved = resolved,
-                    Times = times,
+                    Report = trial.Report with { Times = times },
                 },
                 last,
                 results(index, resolved)
@@ -105,13 +105,16 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         return trial with
         {
             Step = latest.Step,
-            Metrics = latest.Values,
-            Epoch = Math.Max(shown?.Epoch ?? 0, results.Checkpoints.HighestEpoch),
+            Report = trial.Report with
+            {
+                Metrics = latest.Values,
+                Epoch = Math.Max(shown?.Epoch ?? 0, results.Checkpoints.HighestEpoch),
+                Remark = shown?.Remark,
+                Reused = shown?.Reused is { } reused ? new ReusedSteps(reused.TrialId, reused.Steps) : null,
+            },
             Checkpoints = checkpoints,
             Values = SweepPlan.MergeValues(spec, trial.Values, checkpoints),
             Collapse = Complete(trial.Collapse, new CollapseWatch().Add(evaluated, trial.Resolved!), shown?.Collapse),
-            Remark = shown?.Remark,
-            Reused = shown?.Reused is { } reused ? new ReusedSteps(reused.TrialId, reused.Steps) : null,
         };
     }
 

@@ -81,21 +81,19 @@ internal static class SweepPlan
                             : report.Reason,
                     Resolved = resolved,
                     Values = MergeValues(state.Spec!, trial.Values, report.Proposals),
-                    Epoch = report.Epoch,
+                    Report = report with
+                    {
+                        Proposals = [],
+                        Reused = report.Reused ?? trial.Report.Reused,
+                        Remark = report.Remark ?? trial.Report.Remark,
+                        Times = report.Times ?? trial.Report.Times,
+                    },
                     Step = report.Step,
-                    Metrics = report.Metrics,
-                    Devices = report.Devices,
-                    Waiting = report.Waiting,
-                    HasProblem = report.HasProblem,
-                    Conflict = report.Conflict,
                     MayStartOver = trial.MayStartOver && report.Phase == TrialPhase.Queued,
                     Checkpoints = ledger,
                     Collapse = collapse,
                     StartedAt = report.StartedAt,
                     EndedAt = report.EndedAt,
-                    Reused = report.Reused ?? trial.Reused,
-                    Remark = report.Remark ?? trial.Remark,
-                    Times = report.Times ?? trial.Times,
                 };
             })
             .ToList();
@@ -111,7 +109,7 @@ internal static class SweepPlan
             Checkpoints = [],
             Values = [],
             Collapse = new(),
-            Reused = null,
+            Report = trial.Report with { Reused = null },
             JudgedAt = trial.JudgedAt == TrialRecord.NeverJudge ? trial.JudgedAt : 0,
             Rung = 0,
         };
@@ -171,7 +169,7 @@ internal static class SweepPlan
             MaxHours = state.Spec.Limits.HasMaxTrialHours ? state.Spec.Limits.MaxTrialHours : null,
             Owner = state.SubmittedBy,
             Team = state.Team,
-            Times = trial.Times,
+            Times = trial.Report.Times,
         };
     }
 
@@ -450,7 +448,7 @@ internal static class SweepPlan
             Halt = TrialHalt.None,
             Phase = TrialPhase.Queued,
             Reason = reason,
-            Conflict = TrialConflict.None,
+            Report = trial.Report with { Conflict = TrialConflict.None },
         };
 
     /// <summary>
@@ -482,7 +480,7 @@ internal static class SweepPlan
         || before.Stop != after.Stop
         || before.Phase != after.Phase
         || before.Reason != after.Reason
-        || before.Epoch != after.Epoch
+        || before.Report.Epoch != after.Report.Epoch
         || before.JudgedAt != after.JudgedAt
         || before.Halt != after.Halt
         || before.Collapse != after.Collapse

@@ -36,7 +36,7 @@ internal static class SweepView
                 Succeeded = Count(TrialPhase.Succeeded),
                 Failed = Count(TrialPhase.Failed),
                 Paused = state.Trials.Count(trial =>
-                    trial is { Phase: TrialPhase.Paused } or { Phase: TrialPhase.Running, Waiting: not "" }
+                    trial is { Phase: TrialPhase.Paused } or { Phase: TrialPhase.Running, Report.Waiting: not "" }
                 ),
             },
         };
@@ -151,9 +151,9 @@ internal static class SweepView
             Reason = DescribeReason(trial),
             Step = trial.Step,
             Steps = SweepPlan.GetLastStep(state.Spec!, trial),
-            Metrics = { trial.Metrics },
-            Devices = { trial.Devices },
-            Epoch = trial.Epoch,
+            Metrics = { trial.Report.Metrics },
+            Devices = { trial.Report.Devices },
+            Epoch = trial.Report.Epoch,
             Collapse = trial.Collapse.Found is { } found
                 ? new Protocol.V1.Collapse
                 {
@@ -165,14 +165,16 @@ internal static class SweepView
             Runs = trial.Run,
             StartedAt = trial.StartedAt?.ToTimestamp(),
             EndedAt = trial.EndedAt?.ToTimestamp(),
-            Waiting = trial.Phase.HasEnded() ? "" : trial.Waiting,
-            HasProblem = trial.HasProblem && !trial.Phase.HasEnded(),
+            Waiting = trial.Phase.HasEnded() ? "" : trial.Report.Waiting,
+            HasProblem = trial.Report.HasProblem && !trial.Phase.HasEnded(),
             NeedsDecision = state.NeedsDecision(trial),
             Revision = (ulong)live.RevisionOf(trial.Index),
             Proposed = trial.Proposed,
             Judged = trial.Judged,
-            Remark = trial.Remark ?? "",
-            Reused = trial.Reused is { } reused ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps } : null,
+            Remark = trial.Report.Remark ?? "",
+            Reused = trial.Report.Reused is { } reused
+                ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }
+                : null,
             TimeSpent = TimeSpentView.Create([trial]),
         };
         view.Parameters.Add(trial.Parameters.Fields);
@@ -259,9 +261,9 @@ internal static class TimeSpentView
     {
         var sum = new TimeSpent
         {
-            IsPartial = trials.Any(trial => trial.Times?.IsPartial ?? trial.StartedAt is not null),
+            IsPartial = trials.Any(trial => trial.Report.Times?.IsPartial ?? trial.StartedAt is not null),
         };
-        var known = trials.Select(trial => trial.Times).OfType<TrialTimes>().ToList();
+        var known = trials.Select(trial => trial.Report.Times).OfType<TrialTimes>().ToList();
         foreach (var times in known)
         {
             sum.Queued += times.Queued.TotalSeconds;

@@ -112,6 +112,9 @@ public sealed record TrialReport(
     [property: Id(12)] uint FirstEpoch = 0
 )
 {
+    /// <summary>Stands for the report of a trial that hasn't reported yet.</summary>
+    internal static readonly TrialReport None = new(0, TrialPhase.Queued, "", 0, 0, [], [], [], 0);
+
     /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
     [Id(9)]
     public DateTimeOffset? StartedAt { get; init; }

@@ -333,7 +333,7 @@ internal sealed class SimulatedCluster
     /// <summary>Lets the user answer a trial that can't continue from its checkpoints.</summary>
     private void Decide(TrialRecord trial)
     {
-        var isFresh = trial.Conflict != TrialConflict.NotExact || _chance.Next(2) == 0;
+        var isFresh = trial.Report.Conflict != TrialConflict.NotExact || _chance.Next(2) == 0;
         Log(() => $"the user resumes trial {trial.Index} with {(isFresh ? "--fresh" : "--inexact")}");
         HasAskedForFresh |= isFresh;
         HasAllowedInexact |= !isFresh;

@@ -59,8 +59,8 @@ public sealed class RebuiltSweepTests : IDisposable
         Assert.NotEmpty(wasTraining);
         Assert.All(wasTraining, trial =>
         {
-            var times = rebuilt.State.Trials[trial.Index].Times!;
-            Assert.Equal((trial.Times!.DeviceTime, true), (times.DeviceTime, times.IsPartial));
+            var times = rebuilt.State.Trials[trial.Index].Report.Times!;
+            Assert.Equal((trial.Report.Times!.DeviceTime, true), (times.DeviceTime, times.IsPartial));
         });
         var journal = Journal("after");
         Assert.True(await SweepRecord.TryRestore(journal, "s", rebuilt, written.Length));
