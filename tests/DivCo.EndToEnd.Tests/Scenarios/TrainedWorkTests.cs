@@ -121,7 +121,7 @@ public sealed class TrainedWorkTests
         // Everything that a real training writes must go.
         await (await scenario.Submit(Specs.Tiny(steps: 4), "--id", "whole")).WaitForSuccess();
         var notes = scenario.Write("results/whole/trials/0/notes.txt", "mine");
-        Assert.Contains("notes.txt", (await scenario.Run("delete", "whole", "--yes")).Errors, StringComparison.Ordinal);
+        Assert.Contains("notes.txt", (await scenario.Run("delete", "whole", "--yes")).Output, StringComparison.Ordinal);
         Assert.Equal(
             [notes],
             Directory.GetFiles(Path.Combine(scenario.Results, "whole"), "*", SearchOption.AllDirectories)
