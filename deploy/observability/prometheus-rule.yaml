@@ -4,7 +4,7 @@ kind: PrometheusRule
 metadata:
   name: divco
   labels:
-    release: kube-prometheus-stack # selects the object; see the README of deploy/kubernetes if yours has another name
+    release: kube-prometheus-stack # selects the object; see docs/kubernetes.md if yours has another name
 spec:
   groups:
     - name: divco-recording

@@ -2,16 +2,20 @@ using System.Text.RegularExpressions;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>Files, folders, types and projects named in READMEs. All of them must exist.</summary>
+/// <summary>Files, folders, types and projects named in the Markdown pages. All of them must exist.</summary>
 public sealed partial class ReadmeTests
 {
     private static readonly string[] SourceEndings = [".cs", ".proto", ".csproj", ".sln", ".props", ".targets"];
 
-    public static TheoryData<string> Pages =>
-        [.. Repository.Files().Where(path => Path.GetFileName(path) == "README.md")];
+    public static TheoryData<string> Pages => [.. Repository.Files().Where(path => Path.GetExtension(path) == ".md")];
 
     [Fact]
-    public void The_repository_has_a_README() => Assert.Contains("README.md", Repository.Files());
+    public void The_index_links_to_every_guide()
+    {
+        var guides = Directory.GetFiles(Repository.PathOf("docs"), "*.md").Select(Path.GetFileName);
+        var linked = Link().Matches(TextOf("docs/README.md")).Select(link => link.Groups["target"].Value);
+        Assert.Equal(["README.md"], guides.Except(linked));
+    }
 
     [Theory]
     [MemberData(nameof(Pages))]
@@ -82,7 +86,7 @@ public sealed partial class ReadmeTests
             )
         );
 
-    private static bool IsBuilt(string path) => path.Split('/')[0] is "artifacts" or "results";
+    private static bool IsBuilt(string path) => path.Split('/') is ["artifacts" or "results", ..] or [_, _, "bin", ..];
 
     private static bool Exists(string path) =>
         File.Exists(Repository.PathOf(path))
@@ -103,7 +107,8 @@ public sealed partial class ReadmeTests
     [GeneratedRegex(@"^\.?[\w-][\w./-]*$")]
     private static partial Regex PlainPath();
 
-    [GeneratedRegex("^[A-Z][a-z0-9]+([A-Z][a-z0-9]*)+$")]
+    /// <summary>Matches a name in Pascal case, except the name of an alert, which starts with Divco.</summary>
+    [GeneratedRegex("^(?!Divco)[A-Z][a-z0-9]+([A-Z][a-z0-9]*)+$")]
     private static partial Regex TypeName();
 
     [GeneratedRegex(@"\bDivCo\.[A-Z]\w+(\.Tests)?\b(\.sln)?")]

@@ -9,10 +9,10 @@ using Json.Schema;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Descriptions of the fields in the help, the JSON schema and FIELDS.md. All of them come from one table.</summary>
+/// <summary>Descriptions of the fields in the help, the JSON schema and fields.md. All of them come from one table.</summary>
 public sealed class FieldTests
 {
-    private static readonly string _sweeps = Path.Combine(RecipeTests.Repository(), "deploy", "sweeps");
+    private static readonly string _sweeps = Path.Combine(RecipeTests.Repository(), "examples");
 
     [Theory]
     [InlineData("trial.tau")]
@@ -159,18 +159,18 @@ public sealed class FieldTests
     {
         (string Name, string Text)[] files =
         [
-            ("sweep.schema.json", (await Divco.RunAsync("schema")).Out),
-            ("FIELDS.md", Page()),
+            ("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out),
+            ("docs/fields.md", Page()),
         ];
         foreach (var (name, text) in files)
         {
-            File.WriteAllText(Path.Combine(AppContext.BaseDirectory, name), text);
+            File.WriteAllText(Path.Combine(AppContext.BaseDirectory, Path.GetFileName(name)), text);
         }
 
         Assert.All(files, file =>
             Assert.True(
-                File.ReadAllText(Path.Combine(_sweeps, file.Name)) == file.Text,
-                $"the fields changed: cp {Path.Combine(AppContext.BaseDirectory, file.Name)} {_sweeps}"
+                File.ReadAllText(Path.Combine(RecipeTests.Repository(), file.Name)) == file.Text,
+                $"the fields changed: cp {Path.Combine(AppContext.BaseDirectory, Path.GetFileName(file.Name))} {file.Name}"
             )
         );
     }

@@ -7,7 +7,7 @@ namespace DivCo.Cli.Tests;
 public sealed class RecipeTests
 {
     public static TheoryData<string> Files() =>
-        [.. Directory.GetFiles(Path.Combine(Repository(), "deploy", "sweeps"), "*.yaml", SearchOption.AllDirectories)];
+        [.. Directory.GetFiles(Path.Combine(Repository(), "examples"), "*.yaml", SearchOption.AllDirectories)];
 
     [Theory]
     [MemberData(nameof(Files))]

@@ -61,7 +61,7 @@ internal static class ClassConditionalFields
         new(
             "model.generator",
             new FieldRule.Path(),
-            "File of your own generator, exported from PyTorch: absolute, or relative to the sweep file. deploy/python/NETWORKS.md shows how to export it."
+            "File of your own generator, exported from PyTorch: absolute, or relative to the sweep file. docs/networks.md shows how to export it."
         )
         {
             When = _exportable,

@@ -8,7 +8,7 @@ using DivCo.EndToEnd.Tests.Processes;
 namespace DivCo.Deploy.Tests.Machines;
 
 /// <summary>
-/// Tests of the page that explains how to set up a cluster without Kubernetes, and of the systemd unit and settings beside the page.
+/// Tests of the page that explains how to set up a cluster without Kubernetes, and of the systemd unit and settings that it installs.
 /// </summary>
 [Collection(Cluster.OneAtATime)]
 public sealed partial class SeveralMachinesTests : IDisposable
@@ -59,7 +59,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
 
         """;
 
-    private static readonly string _page = Source.Read($"{Folder}/README.md");
+    private static readonly string _page = Source.Read("docs/cluster.md");
 
     private readonly string _root = Directory.CreateTempSubdirectory("divco-machines-").FullName;
 
@@ -105,7 +105,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
             .Matches(help.Output.Text)
             .Select(option => $"DIVCO_SERVER_{option.Value[2..].Replace('-', '_').ToUpperInvariant()}")
             .ToHashSet();
-        var texts = Directory.GetFiles(Source.PathOf(Folder)).Select(File.ReadAllText);
+        var texts = Directory.GetFiles(Source.PathOf(Folder)).Select(File.ReadAllText).Append(_page);
         Assert.Empty(texts.SelectMany(text => Variable().Matches(text)).Select(name => name.Value).Except(settings));
 
         var used = Command().Matches(_page);

@@ -31,7 +31,7 @@ public sealed class ElasticTests
         Assert.Equal("worker", labels["app.kubernetes.io/component"]);
         Assert.Contains(
             "delete job,pod -l app.kubernetes.io/component=worker",
-            Source.Read("deploy/kubernetes/README.md"),
+            Source.Read("docs/kubernetes.md"),
             StringComparison.Ordinal
         );
     }

@@ -60,10 +60,7 @@ public sealed class RenderTests
     [Fact]
     public async Task The_README_s_example_of_own_settings_renders_and_sets_them()
     {
-        var example = Source
-            .Read("deploy/kubernetes/README.md")
-            .Split("```yaml\n# kustomization.yaml\n")[1]
-            .Split("```")[0];
+        var example = Source.Read("docs/kubernetes.md").Split("```yaml\n# kustomization.yaml\n")[1].Split("```")[0];
         var overlay = await Overlay.RenderOwn(example);
         Assert.Equal("nfs", Assert.Single(overlay.Of<V1PersistentVolumeClaim>()).Spec.StorageClassName);
         var worker = overlay.Workload("worker");

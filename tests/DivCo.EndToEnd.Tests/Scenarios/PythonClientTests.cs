@@ -84,7 +84,7 @@ public sealed class PythonClientTests
         var build = scenario.Start(
             "build",
             Python,
-            [Path.Combine(Installation.Repository, "deploy", "python", "build"), scenario.Folder]
+            [Path.Combine(Installation.Repository, "src", "python", "build"), scenario.Folder]
         );
         Assert.True(await build.WaitForExit() == 0, $"{build}");
         return build.Output.Lines[^1];
@@ -109,7 +109,7 @@ public sealed class PythonClientTests
         scenario.Start(
             "client.py",
             Python,
-            [Path.Combine(Installation.Repository, "deploy", "python", "client.py"), spec, target],
+            [Path.Combine(Installation.Repository, "examples", "python", "client.py"), spec, target],
             null,
             new("PYTHONPATH", wheel),
             new("DIVCO_SERVER", $"{server.Address}"),

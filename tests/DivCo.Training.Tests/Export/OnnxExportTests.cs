@@ -153,7 +153,7 @@ public sealed class OnnxExportTests : IDisposable
             source,
             Translator
                 + """
-                from divco_export import save_network
+                from divco.networks import save_network
                 torch.manual_seed(1)
                 save_network(Translator(), (torch.ones(2, 1, 32, 32), torch.ones(2, 3)), "translator.pt2")
                 """

@@ -19,7 +19,7 @@ internal sealed class ExportedArchive
     private const long MaxJsonBytes = 64L << 20;
     private const int Schema = 8;
     private const string Remedy =
-        "save the network with torch.export.save of PyTorch 2.10 or newer, as deploy/python/NETWORKS.md shows";
+        "save the network with torch.export.save of PyTorch 2.10 or newer, as docs/networks.md shows";
 
     private readonly Dictionary<string, ZipArchiveEntry> _entries;
     private long _unread = MaxBytes;

@@ -63,7 +63,7 @@ internal sealed class ExportedNetwork
         if (Inputs.Concat(Outputs).FirstOrDefault(shape => shape is [not null, ..]) is { } fixedShape)
         {
             throw new ExportedNetworkException(
-                $"it was exported for exactly {fixedShape[0]} rows, but the number of rows must be able to vary; pass dynamic_shapes to torch.export.export, as deploy/python/NETWORKS.md shows"
+                $"it was exported for exactly {fixedShape[0]} rows, but the number of rows must be able to vary; pass dynamic_shapes to torch.export.export, as docs/networks.md shows"
             );
         }
 

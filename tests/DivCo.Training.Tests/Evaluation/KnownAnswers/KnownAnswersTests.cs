@@ -13,7 +13,7 @@ namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
 /// <summary>
 /// Tests of the evaluation metrics with fake generators of known quality. Each metric must rank these generators and real images in
-/// the order that its definition implies. The section "What a metric can't see" in deploy/sweeps/README.md lists the exceptions.
+/// the order that its definition implies. The section "What a metric can't see" in docs/sweeps.md lists the exceptions.
 /// </summary>
 public sealed class KnownAnswersTests : IDisposable
 {

@@ -1,6 +1,6 @@
 """Exports the published-*.pt2 files in this folder with PyTorch 2.14: small conditional GANs in five widely used forms.
 
-    PYTHONPATH=REPOSITORY/deploy/python python3 published.py FOLDER
+    PYTHONPATH=REPOSITORY/src/python python3 published.py FOLDER
 
 They have ten latents, four classes and grey images of 32 x 32. The .images files hold what each generator makes of `examples` in eval().
 """
@@ -13,7 +13,7 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-from divco_export import save_network
+from divco.networks import save_network
 
 
 class UNet(nn.Module):

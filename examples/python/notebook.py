@@ -1,7 +1,7 @@
 # %% [markdown]
 # # Two trials, side by side
 # Open this file as a notebook in VS Code, Spyder or Jupytext, or run it as a script to write `trials.png`. You need the wheel that
-# `deploy/python/build` writes, pandas and matplotlib, and a running server: `divco serve`.
+# `src/python/build` writes, pandas and matplotlib, and a running server: `divco serve`.
 
 # %%
 import io

@@ -1,4 +1,4 @@
-"""Exports a PyTorch network (2.10 or newer) for training with DivCo.Cluster. NETWORKS.md describes which networks work."""
+"""Exports a PyTorch network (2.10 or newer) for training with DivCo.Cluster. docs/networks.md describes which networks work."""
 import contextlib
 import functools
 

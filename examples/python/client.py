@@ -3,7 +3,7 @@
 
     client.py SWEEP FOLDER       DIVCO_SERVER=https://host:7400 DIVCO_CA=ca.crt DIVCO_TOKEN=divco_...
 
-Install the wheel that deploy/python/build writes, or add it to PYTHONPATH.
+Install the wheel that src/python/build writes, or add it to PYTHONPATH.
 """
 import sys
 
