@@ -16,6 +16,10 @@ public static partial class Deletion
         request switch
         {
             OldCheckpoint { IsKept: true } => new(false, "its sweep keeps it"),
+            OldCheckpoint old when !old.Files.All(file => IsOfSweep($"trials/0/checkpoints/step-0-e0/{file}")) => new(
+                false,
+                "its folder has files that divco didn't write"
+            ),
             OldCheckpoint { Later: null } => new(false, "the trial has no intact checkpoint to replace it"),
             OldCheckpoint { Own: var own, Later: { } later } when !later.IsAfter(own) => new(
                 false,
@@ -26,7 +30,7 @@ public static partial class Deletion
                 "the trial's newest checkpoint belongs to another training"
             ),
             OldCheckpoint => new(true, "the keep rules dropped it, and a later checkpoint is durable"),
-            SweepEntry file when SweepLayout().IsMatch(Path.GetRelativePath(file.Sweep, file.Path)) => new(
+            SweepEntry file when IsOfSweep(Path.GetRelativePath(file.Sweep, file.Path)) => new(
                 true,
                 "a user deletes its sweep"
             ),
@@ -76,6 +80,8 @@ public static partial class Deletion
 
     /// <summary>Returns true if a path is a folder, and not a link to one.</summary>
     internal static bool IsRealFolder(string path) => new DirectoryInfo(path) is { Exists: true, LinkTarget: null };
+
+    private static bool IsOfSweep(string relativePath) => SweepLayout().IsMatch(relativePath);
 
     /// <summary>Everything that divco writes into a sweep's folder, by its path there. The folder itself is ".".</summary>
     [GeneratedRegex(
@@ -127,7 +133,11 @@ public sealed record SweepEntry(string Sweep, string Path) : DeletionRequest(Pat
 /// <param name="Later">The newest checkpoint that the trial keeps, after all its bytes were verified on disk. Null if that failed.</param>
 /// <param name="IsKept">True if the sweep lists the checkpoint again, or if another trial will start from it.</param>
 public sealed record OldCheckpoint(string Path, TrainedState Own, TrainedState? Later, bool IsKept)
-    : DeletionRequest(Path);
+    : DeletionRequest(Path)
+{
+    /// <summary>Names of the entries in the checkpoint's folder.</summary>
+    public IReadOnlyList<string> Files { get; init; } = [];
+}
 
 /// <summary>The place of a checkpoint among those of its trial.</summary>
 /// <param name="IsInexact">True if the training has moved to another hardware class or arithmetic on its way here.</param>

@@ -30,7 +30,9 @@ public sealed class DeletionTests : IDisposable
         var later = new TrainedState(step, epoch, hardware, arithmetic, isInexact);
         Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, later, IsKept: true)).IsAllowed);
         Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, Later: null, IsKept: false)).IsAllowed);
-        Deletion.Delete(new OldCheckpoint(folder, _old, later, IsKept: false));
+        var dropped = new OldCheckpoint(folder, _old, later, IsKept: false) { Files = ["weights.safetensors"] };
+        Assert.False(Deletion.Delete(dropped with { Files = ["manifest.json", "notes.txt"] }).IsAllowed);
+        Deletion.Delete(dropped);
         Assert.Equal(isDeleted ? [] : [folder], Directory.GetFileSystemEntries(_root));
     }
 

@@ -29,6 +29,17 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
                 new Status(StatusCode.FailedPrecondition, $"the server {obstacle.Text}; try again later", e)
             );
         }
+        catch (Exception e) when (FindUnreadableRecord(e) is { } record)
+        {
+            throw new RpcException(
+                new Status(
+                    StatusCode.DataLoss,
+                    $"{record.Message} The results are not affected: if you stop the servers and move the folder of the records away, "
+                        + "'divco restore' rebuilds the records from the results.",
+                    e
+                )
+            );
+        }
         catch (Exception e) when (IsTransient(e))
         {
             throw Unavailable(e);
@@ -70,6 +81,10 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
             throw new RpcException(new Status(StatusCode.FailedPrecondition, loss));
         }
     }
+
+    /// <summary>Returns the error of a damaged record, which Orleans may have wrapped. No retry repairs it. Null for other errors.</summary>
+    private static Exception? FindUnreadableRecord(Exception? e) =>
+        e is null or FolderStoreException ? e : FindUnreadableRecord(e.InnerException);
 
     private static bool IsTransient(Exception e) => e is OrleansException or TimeoutException;
 

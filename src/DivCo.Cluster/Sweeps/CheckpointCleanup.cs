@@ -44,6 +44,13 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
                 .ToList()
         );
 
+    /// <summary>Verifies the checkpoint from which a new trial would start. Returns why it can't be used, or null if it can.</summary>
+    public async Task<string?> Check(CoordinatorState state, TrialOrigin origin) =>
+        await Task.Run(() => Read(state, origin.Trial, origin.Checkpoint, verifies: true)) is null
+            ? $"{origin.Checkpoint} of trial {origin.Trial} is gone or damaged; choose an earlier checkpoint with --from {origin.Trial}@STEP; "
+                + $"the trial has kept the steps {string.Join(", ", state.Trials[origin.Trial].Checkpoints.Select(entry => entry.Step))}"
+            : null;
+
     /// <summary>
     /// Deletes the dropped checkpoints that <see cref="Deletion"/> allows, and leaves the others on disk. Returns the state without
     /// both. If the file system reports an error, or another trial will start from a checkpoint, a later call tries again.
@@ -84,10 +91,16 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
     {
         try
         {
-            if (
-                Read(state, dropped.Trial, dropped.Name, verifies: false) is { } entry
-                && Deletion.Delete(CreateRequest(state, dropped.Trial, entry, later)) is { IsAllowed: false } refusal
-            )
+            if (Read(state, dropped.Trial, dropped.Name, verifies: false) is not { } entry)
+            {
+                return true;
+            }
+
+            var request = CreateRequest(state, dropped.Trial, entry, later) with
+            {
+                Files = [.. new DirectoryInfo(entry.Path).EnumerateFileSystemInfos().Select(file => file.Name)],
+            };
+            if (Deletion.Delete(request) is { IsAllowed: false } refusal)
             {
                 log.LogInformation("{Path} stays, because {Reason}", entry.Path, refusal.Reason);
             }

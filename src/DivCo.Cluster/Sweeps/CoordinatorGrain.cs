@@ -139,8 +139,13 @@ internal sealed class CoordinatorGrain(
     public Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits, int? priority) =>
         Change(null, state => SweepExtension.Extend(state, spec, moreTrials, limits, priority));
 
-    public Task<SweepChange> Add(AddTrialsRequest request) =>
-        Change(null, state => SweepExtension.AddTrials(state, request));
+    public async Task<SweepChange> Add(AddTrialsRequest request)
+    {
+        var added = State.Spec is null ? null : SweepExtension.AddTrials(State, request).State?.Wanted[^1];
+        return added?.Origin is { } origin && await _removal.Check(State, origin) is { } refusal
+            ? new SweepChange(null, refusal)
+            : await Change(null, state => SweepExtension.AddTrials(state, request));
+    }
 
     public async Task<SweepChange> Delete()
     {

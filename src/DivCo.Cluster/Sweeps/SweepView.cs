@@ -196,6 +196,13 @@ internal static class SweepView
             TimeSpent = TimeSpentView.Create([trial]),
         };
         view.Parameters.Add(trial.Parameters.Fields);
+        if (trial.Checkpoints is [.., { IsInexact: true }])
+        {
+            view.Remark += view.Remark.Length > 0 ? "; " : "";
+            view.Remark +=
+                "is inexact: it continued on another hardware class or arithmetic, so its weights can't be reproduced bit for bit";
+        }
+
         if (trial.Repeats is { } repeated)
         {
             view.Repeats = repeated;

@@ -90,7 +90,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
                 ? Wait(
                     TrialConflict.NoOrigin,
                     $"{origin.Checkpoint} of trial {origin.Trial}, from which this trial starts, is gone or damaged; "
-                        + $"stop this trial and add another: divco add SWEEP --from {origin.Trial}"
+                        + $"stop this trial and add one from another checkpoint: divco add SWEEP --from {origin.Trial}@STEP"
                 )
                 : new ResumePoint(Checkpoint: null);
         }
@@ -153,19 +153,16 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             ? QuorumSource.Beginning
             : QuorumSource.FromCheckpoint(Checkpoint, Tasks.UpdatesPerStep(order.Trial));
 
-    /// <summary>
-    /// Describes training that a start at step 0 would repeat, although a user might still recover it. Null if there is none.
-    /// Damaged checkpoints don't count: nothing brings them back, and the trial reaches the same weights again.
-    /// </summary>
+    /// <summary>Describes the training that a new start would repeat, although a user might still recover it. Null if there is none.</summary>
     private static string? FindLostWork(TrialState state, FoundCheckpoints found)
     {
-        if (found.Unusable.FirstOrDefault(one => one.Fault == CheckpointFault.Foreign) is { } foreign)
+        if (found.Unusable.FirstOrDefault(one => FoundCheckpoints.Locate(one.Name).Epoch > 0) is { } unusable)
         {
-            return $"{foreign.Name} {foreign.Reason}";
+            return $"none of its checkpoints can be used; {unusable.Name} {unusable.Reason}; if you have a copy, restore it";
         }
 
         var last = state.GetKnownCheckpoints().MaxBy(entry => (entry.Epoch, entry.Step));
-        return last is { IsBorrowed: false } && found.HighestEpoch == 0
+        return last is { IsBorrowed: false }
             ? $"the trial has trained {last.Step} steps, but its folder has none of its checkpoints; if you moved them, move them back"
             : null;
     }
@@ -193,7 +190,7 @@ public enum TrialConflict
     /// <summary>The newest checkpoint needs another hardware class or arithmetic. Both --inexact and --fresh help.</summary>
     NotExact,
 
-    /// <summary>The checkpoints are gone, or this trial can't read them. Only --fresh helps.</summary>
+    /// <summary>The checkpoints are gone or damaged, or this trial can't read them. Only --fresh helps.</summary>
     Unusable,
 
     /// <summary>The other trial's checkpoint from which this one starts is gone.</summary>

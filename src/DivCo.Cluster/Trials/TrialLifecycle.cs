@@ -163,7 +163,8 @@ internal static class TrialLifecycle
             Proposals = [],
             Reused = null,
             Start = null,
-            Reason =
+            Reason = "requests devices",
+            Remark =
                 $"starts over, as --fresh asks; its results so far move to its folder {TrialFolders.NameReplaced(state.Quorum.Epoch + 1)}",
         };
 

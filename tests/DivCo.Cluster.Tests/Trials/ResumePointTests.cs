@@ -72,13 +72,13 @@ public sealed class ResumePointTests : IDisposable
     }
 
     [Fact]
-    public void A_trial_starts_at_step_0_by_itself_only_if_no_work_can_be_recovered()
+    public void A_trial_starts_at_step_0_by_itself_only_if_it_never_had_a_checkpoint()
     {
         Assert.Equal(new ResumePoint(Checkpoint: null), Choose(Queued()));
         Assert.Equal(TrialConflict.Unusable, Choose(Queued(Specs.Checkpoint(10, 1))).Conflict);
 
         Damage(Write(10, epoch: 1));
-        Assert.Equal(new ResumePoint(Checkpoint: null), Choose(Queued(Specs.Checkpoint(10, 1))));
+        Assert.Equal(TrialConflict.Unusable, Choose(Queued()).Conflict);
 
         var unreadable = new FoundCheckpoints(
             1,

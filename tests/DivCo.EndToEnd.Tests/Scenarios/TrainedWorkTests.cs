@@ -96,7 +96,9 @@ public sealed class TrainedWorkTests
         Assert.Equal(saved, CheckpointFiles.Names(scenario, "s"));
         Assert.Equal(history, File.ReadAllText(Path.Combine(trial, "metrics.jsonl")));
 
-        (await scenario.Run([.. run, option])).MustSucceed();
+        var continued = await scenario.Run([.. run, option]);
+        continued.MustSucceed();
+        Assert.Contains(option == "--fresh" ? "replaced-e" : "inexact", continued.Output, StringComparison.Ordinal);
         var last = Path.Combine(trial, "checkpoints", CheckpointFiles.Names(scenario, "s").Last(), "manifest.json");
         var manifest = JsonSerializer.Deserialize<JsonElement>(File.ReadAllText(last));
         Assert.Equal(12, manifest.GetProperty("step").GetInt32());
@@ -120,6 +122,12 @@ public sealed class TrainedWorkTests
 
         // Everything that a real training writes must go.
         await (await scenario.Submit(Specs.Tiny(steps: 4), "--id", "whole")).WaitForSuccess();
+        File.AppendAllText(
+            Path.Combine(scenario.Results, "whole/trials/0/checkpoints/step-000004-e1/weights.safetensors"),
+            "x"
+        );
+        var added = await scenario.Run("add", "whole", "--from", "0", "--steps", "8");
+        Assert.Contains("step-000004-e1", added.Errors, StringComparison.Ordinal);
         var notes = scenario.Write("results/whole/trials/0/notes.txt", "mine");
         Assert.Contains("notes.txt", (await scenario.Run("delete", "whole", "--yes")).Output, StringComparison.Ordinal);
         Assert.Equal(
@@ -135,6 +143,37 @@ public sealed class TrainedWorkTests
         await server.Start();
         Assert.DoesNotContain("half", (await scenario.Run("list")).Output, StringComparison.Ordinal);
         Assert.False(Directory.Exists(half));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_damaged_record_is_named_and_can_be_rebuilt()
+    {
+        await using var scenario = new Scenario();
+        string[] run =
+        [
+            "run",
+            scenario.Write("sweep.yaml", Specs.Tiny(steps: 4, workers: 1)),
+            "--id",
+            "s",
+            "--devices",
+            "cpu:1",
+        ];
+        (await scenario.Run(run)).MustSucceed();
+        var records = Path.Combine(scenario.Results, ".divco", "records");
+        foreach (
+            var file in Directory
+                .GetDirectories(Path.Combine(records, "state"), "coord*")
+                .SelectMany(Directory.GetFiles)
+        )
+        {
+            File.WriteAllText(file, "damaged");
+        }
+
+        Assert.Contains("divco restore", (await scenario.Run(run)).Errors, StringComparison.Ordinal);
+        Directory.Move(records, records + ".old");
+        (await scenario.Run(run)).MustSucceed();
+        Assert.Equal(["step-000004-e1"], CheckpointFiles.Names(scenario, "s"));
     }
 
     private static void AssertSameTrials(Sweep before, Sweep after) =>
