@@ -20,14 +20,8 @@ public static class MetricNames
     /// <summary>Contrastive part of the generator loss, without its weight lambda_contra.</summary>
     public const string LossContra = "loss_contra";
 
-    /// <summary>Mode-seeking part of the generator loss, without its weight lambda_ms.</summary>
-    public const string LossMs = "loss_ms";
-
     /// <summary>The R1 penalty, without its weight.</summary>
     public const string LossR1 = "loss_r1";
-
-    /// <summary>Latent regression part of the generator loss, without its weight lambda_z.</summary>
-    public const string LossLatent = "loss_latent";
 
     /// <summary>Mean absolute distance between images and their targets, without its weight lambda_l1. Only for task paired.</summary>
     public const string LossL1 = "loss_l1";
@@ -53,9 +47,6 @@ public static class MetricNames
     /// </summary>
     public const string SampleVariance = "sample_variance";
 
-    /// <summary>Terms of the generator loss that make images of one condition differ.</summary>
-    public static IReadOnlyList<string> DiversityTerms { get; } = [LossContra, LossMs, LossLatent];
-
     /// <summary>Metrics from evaluations for which lower values are better.</summary>
     public static IReadOnlyList<string> EvaluatedLower { get; } =
     ["frechet_distance", "kernel_distance", "kernel_distance_error", "ndb", "jsd", TargetError, NearestError];
@@ -80,32 +71,6 @@ public static class MetricNames
     public static IReadOnlyList<string> EvaluatedWithoutNet { get; } =
     ["ndb", "jsd", ModeCoverage, ModeHits, TargetError, NearestError];
 
-    public static IReadOnlyList<string> All { get; } =
-    [
-        LossD,
-        LossG,
-        LossR1,
-        LossAdv,
-        LossContra,
-        LossMs,
-        LossLatent,
-        LossL1,
-        LossKl,
-        SamplesPerS,
-        EnergyDistance,
-        Diversity,
-        SampleVariance,
-        .. EvaluatedLower,
-        .. EvaluatedHigher,
-    ];
-
-    /// <summary>Returns each name once, in the order of <see cref="All"/>. Other names follow alphabetically.</summary>
-    public static string[] Sort(IEnumerable<string> names)
-    {
-        var given = names.ToHashSet();
-        return [.. All.Where(given.Contains), .. given.Except(All).Order(StringComparer.Ordinal)];
-    }
-
     private static readonly Dictionary<string, string> _elsewhere = new()
     {
         ["fid"] = "frechet_distance",
@@ -121,45 +86,6 @@ public static class MetricNames
 
     /// <summary>Returns our name for a metric that has another name in other tools, such as FID. Null if the name is unknown.</summary>
     public static string? FindByOtherName(string name) => _elsewhere.GetValueOrDefault(name.ToLowerInvariant());
-
-    /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
-    public static string Describe(string metric) =>
-        metric switch
-        {
-            LossD => "loss of the discriminator",
-            LossG => "loss of the generator: the adversarial term plus each other term times its weight",
-            LossAdv => "adversarial part of the generator's loss",
-            LossContra =>
-                "contrastive loss: ln(negatives + 1) if images don't depend on their latents, lower if they do",
-            LossMs => "mode-seeking loss: lower if images of different latents differ more",
-            LossLatent => "error of a latent that is recovered from its image",
-            LossR1 => "R1 penalty on the discriminator's gradient at real images, without its weight",
-            LossL1 => "distance between images and their targets",
-            LossKl => "divergence of encoded latents from the normal distribution",
-            SamplesPerS => "conditions that a trial trains on per second",
-            EnergyDistance =>
-                "distance between generated and training images: about 0 for real images, above 1 for very bad ones",
-            Diversity => "pixel difference between images of one condition; it doesn't measure their quality",
-            SampleVariance => "variance of pixels between images of one condition; the lowest value of all conditions",
-            "frechet_distance" =>
-                "feature distance between generated and real images (FID): quality and variety in one number",
-            "kernel_distance" => "feature distance between generated and real images (KID), reliable with few images",
-            "kernel_distance_error" => "standard error of the kernel distance",
-            "ndb" => "number of bins, out of 100, that generated and real images fill differently",
-            "jsd" => "Jensen-Shannon divergence between generated and real images over 100 bins",
-            "precision" => "share of generated images that look real",
-            "recall" => "share of real images that the generator can reproduce",
-            "density" => "closeness of generated to real images; about 1 for real images",
-            "coverage" => "share of real images with a generated image nearby",
-            "perceptual_diversity" =>
-                "perceptual difference between images of one condition (LPIPS); a higher value than for real images isn't better",
-            ModeCoverage => "share of a condition's modes that appear in the images",
-            ModeHits => "share of images that belong to a mode",
-            TargetError => "distance between an image and its target",
-            NearestError =>
-                "distance between the target and the nearest of 20 images; low only if the images vary as the targets do",
-            _ => "",
-        };
 
     /// <summary>Returns the heading of a metric's column. Energy distance has an arrow, because lower is better.</summary>
     public static string Heading(string metric) => metric == EnergyDistance ? "Energy distance \u2193" : metric;

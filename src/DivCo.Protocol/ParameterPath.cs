@@ -10,7 +10,7 @@ namespace DivCo.Protocol;
 public static class ParameterPath
 {
     /// <summary>2^53. Drawn values are doubles, which represent every integer up to this one exactly.</summary>
-    internal const double MaxExactInteger = 9007199254740992;
+    public const double MaxExactInteger = 9007199254740992;
 
     private static readonly MessagePaths _paths = new(TrialSpec.Descriptor);
 
@@ -78,16 +78,25 @@ public static class ParameterPath
             _ => "a whole number",
         };
 
-    internal static void Set(TrialSpec trial, string path, object value) => _paths.Set(trial, path, value);
-
-    internal static void Clear(TrialSpec trial, string path) => _paths.Clear(trial, path);
+    /// <summary>Sets the value at a path. Null removes the value.</summary>
+    public static void Set(TrialSpec trial, string path, object? value)
+    {
+        if (value is null)
+        {
+            _paths.Clear(trial, path);
+        }
+        else
+        {
+            _paths.Set(trial, path, value);
+        }
+    }
 
     private static bool IsWhole(double number, double min, double max) =>
         number >= min && number <= max && Math.Floor(number) == number;
 }
 
 /// <summary>Access to the fields of a protobuf message by dotted path, such as <c>model.width</c>. Lists and maps have no path.</summary>
-internal sealed class MessagePaths
+public sealed class MessagePaths
 {
     private readonly SortedDictionary<string, FieldDescriptor[]> _chains = new(StringComparer.Ordinal);
 

@@ -10,9 +10,19 @@ public sealed class FolderOrderTests
 {
     private static readonly Dictionary<string, string[]> Folders = new()
     {
-        ["DivCo.Protocol"] = ["Rules", "Search", ""],
+        ["DivCo.Protocol"] = ["Search", ""],
         ["DivCo.Collectives"] = ["", "Exchange", "Shards"],
-        ["DivCo.Training"] = ["", "Evaluation", "Steps Export", "Tasks Checkpoints", "Data", "Torch", "Config"],
+        ["DivCo.Training"] =
+        [
+            "",
+            "Evaluation",
+            "Steps Export",
+            "Tasks Checkpoints",
+            "Data",
+            "Torch",
+            "Config",
+            "Rules",
+        ],
         ["DivCo.Cluster"] = ["Server", "Commands", "Sweeps", "Results", "Trials", "Devices", "Options", "", "Storage"],
         ["DivCo.Cli"] = ["", "Commands", "Verification", "LocalCluster Spec", "Connection Options", "Output"],
         ["DivCo.Board"] = ["", "Pages"],

@@ -2,8 +2,8 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf;
 
 namespace DivCo.Bench;

@@ -3,10 +3,10 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using Google.Protobuf;
 

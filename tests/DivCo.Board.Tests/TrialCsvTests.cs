@@ -1,5 +1,3 @@
-using DivCo.Protocol;
-
 namespace DivCo.Board.Tests;
 
 /// <summary>Tables exported to CSV files.</summary>

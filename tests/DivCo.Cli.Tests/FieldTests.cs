@@ -1,15 +1,13 @@
-using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Tests.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 using Json.Schema;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Descriptions of the fields in the help, the JSON schema and fields.md. All of them come from one table.</summary>
+/// <summary>Descriptions of the fields in the help and in the JSON schema.</summary>
 public sealed class FieldTests
 {
     private static readonly string _sweeps = Path.Combine(RecipeTests.Repository(), "examples");
@@ -96,7 +94,7 @@ public sealed class FieldTests
             "diversity, a metric of trials: pixel difference between images of one condition; it doesn't measure their quality\n",
             (await Divco.RunAsync("explain", "diversity")).Out
         );
-        Assert.All(MetricNames.All, metric => Assert.NotEmpty(MetricNames.Describe(metric)));
+        Assert.All(KnownMetrics.All, metric => Assert.NotEmpty(KnownMetrics.Describe(metric)));
     }
 
     /// <summary>All sweeps that come with the product must be valid according to the rules and to an independent validator of the schema.</summary>
@@ -150,64 +148,6 @@ public sealed class FieldTests
         Assert.True(schema.Evaluate(Element(SweepFileTests.Valid)).IsValid);
         Assert.False(schema.Evaluate(Element(text)).IsValid);
     }
-
-    /// <summary>
-    /// Both files are generated from the table of fields. After a change there, copy the file named by the failed test over the old one.
-    /// </summary>
-    [Fact]
-    public async Task The_schema_and_FIELDS_md_are_up_to_date()
-    {
-        (string Name, string Text)[] files =
-        [
-            ("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out),
-            ("docs/fields.md", Page()),
-        ];
-        foreach (var (name, text) in files)
-        {
-            File.WriteAllText(Path.Combine(AppContext.BaseDirectory, Path.GetFileName(name)), text);
-        }
-
-        Assert.All(files, file =>
-            Assert.True(
-                File.ReadAllText(Path.Combine(RecipeTests.Repository(), file.Name)) == file.Text,
-                $"the fields changed: cp {Path.Combine(AppContext.BaseDirectory, Path.GetFileName(file.Name))} {file.Name}"
-            )
-        );
-    }
-
-    private static string Page()
-    {
-        var page = new StringBuilder(
-            """
-            # All fields of a sweep file
-
-            Made from the rows that validate them (`src/DivCo.Protocol/Rules`); `divco explain FIELD` says the same. Paths are those below `spec`.
-            Any field below `trial` may stand in `parameters` instead, by its path there (`tau`, `model.width`), to be searched.
-
-            """
-        );
-        var heading = "";
-        foreach (var field in SweepFields.All)
-        {
-            if (Heading(field) is var next && next != heading)
-            {
-                heading = next;
-                page.Append($"\n## {heading}\n\n| field | values | default | what it is |\n|---|---|---|---|\n");
-            }
-
-            var only = field.When is null ? "" : $" Only {field.When.Text}.";
-            page.Append(
-                $"| `{field.Path}` | {field.Rule.Allowed} | {field.Default?.Text ?? ""} | {field.Help}{only} |\n"
-            );
-        }
-
-        return page.ToString();
-    }
-
-    private static string Heading(SpecField field) =>
-        field.Path.StartsWith("trial.", StringComparison.Ordinal) ? "The trial"
-        : field.Path.StartsWith("parameters.", StringComparison.Ordinal) ? "A searched parameter"
-        : "The sweep";
 
     private static JsonElement Element(string yaml) =>
         JsonSerializer.SerializeToElement(Json(YamlReader.Read(yaml, [])!));

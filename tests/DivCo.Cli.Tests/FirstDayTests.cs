@@ -1,7 +1,7 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

@@ -1,4 +1,4 @@
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Protocol.Tests;
 

@@ -1,5 +1,5 @@
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests;
@@ -102,24 +102,6 @@ public sealed class ResolvedTrialTests
         );
         Assert.False(spec.Trial.Optimizer.HasDecayFrom);
         Assert.Equal(150, Resolve(spec, ("steps", Value.ForNumber(300))).Optimizer.DecayFrom);
-    }
-
-    /// <summary>
-    /// If an earlier release has already filled in its own defaults, the spec lacks
-    /// newer fields. These fields must stay absent, so that the trial keeps its hash.
-    /// </summary>
-    [Fact]
-    public void A_trial_keeps_its_fields_where_nothing_was_left_open()
-    {
-        var stored = SweepDefaults.Apply(Specs.Valid());
-        stored.Trial.Optimizer.ClearSchedule();
-        stored.Trial.ClearExtraCode();
-        KeyValuePair<string, Value>[] drawn =
-        [
-            new("tau", Value.ForNumber(0.1)),
-            new("lambda_contra", Value.ForNumber(2.5)),
-        ];
-        Assert.Equal(ParameterPath.With(stored.Trial, drawn), SweepDefaults.Resolve(stored, drawn));
     }
 
     private static TrialSpec Resolve(SweepSpec spec, params (string Path, Value Value)[] drawn) =>

@@ -1,4 +1,4 @@
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests;

@@ -1,4 +1,6 @@
+using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 
 namespace DivCo.Training.Tests;
@@ -63,6 +65,20 @@ public sealed class ExactnessTests
         Assert.All((int[])[2, 3], workers => Assert.Equal(alone, Train(config, workers)));
         Assert.Equal(alone, Train(config, 3, ActivationMemory.OneShard));
         Assert.NotEqual(alone, Train(config with { ContrastEvery = 4 }, 1));
+    }
+
+    /// <summary>A new objective gets this test without being listed anywhere.</summary>
+    [Fact]
+    public void Every_objective_changes_the_state_and_does_so_equally_on_any_number_of_workers()
+    {
+        foreach (var objective in Declarations.Objectives)
+        {
+            var trial = SweepDefaults.Apply(new SweepSpec { Trial = new() { Objective = objective.Name } }).Trial;
+            var config = TestTrials.Config(2) with { Steps = 1, Spec = trial, Terms = [new(objective.Name, 0.5)] };
+            var alone = Train(config, 1);
+            Assert.Equal(alone, Train(config, 2));
+            Assert.NotEqual(alone, Train(config with { Terms = [new(objective.Name, 0)] }, 1));
+        }
     }
 
     [Fact]

@@ -1,8 +1,8 @@
 using System.Globalization;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Board.Pages;
@@ -111,7 +111,7 @@ internal static class DisplayText
 
     /// <summary>Describes a setting or metric. Empty if there is no description.</summary>
     public static string Hint(string name) =>
-        TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help ?? MetricNames.Describe(name);
+        TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help ?? KnownMetrics.Describe(name);
 
     public static string State(State state) => state.ToString().ToLowerInvariant();
 

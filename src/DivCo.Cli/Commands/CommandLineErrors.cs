@@ -3,7 +3,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Options;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 

@@ -4,7 +4,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Commands;
@@ -18,7 +18,7 @@ internal static class FieldCommands
     {
         var asked = arguments.GetValue(Arguments.Field);
         var found = asked is null ? SweepFields.All : Find(asked);
-        if (found.Count == 0 && MetricNames.Describe(asked!) is { Length: > 0 } meaning)
+        if (found.Count == 0 && KnownMetrics.Describe(asked!) is { Length: > 0 } meaning)
         {
             if (terminal.Json)
             {

@@ -3,8 +3,8 @@ using System.Globalization;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -34,7 +34,7 @@ internal static class HistoryCommand
 
         if (!terminal.Json)
         {
-            var names = MetricNames.Sort(reports.SelectMany(report => report.Metrics.Keys));
+            var names = KnownMetrics.Sort(reports.SelectMany(report => report.Metrics.Keys));
             terminal.Out.WriteLine(string.Join(',', ["step", "at", .. names]));
             foreach (var report in reports)
             {

@@ -3,7 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 

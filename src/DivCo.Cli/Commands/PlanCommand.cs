@@ -7,9 +7,9 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf;
 using Grpc.Core;
 

@@ -5,7 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using DivCo.Cli.Output;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf;
 using Grpc.Core;
 

@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Spectre.Console;
 
 namespace DivCo.Cli.Output;
@@ -85,7 +86,7 @@ internal static class SweepEvents
 
     private static string FormatProgress(Trial trial, SweepSpec? spec)
     {
-        var metrics = MetricNames
+        var metrics = KnownMetrics
             .All.Where(name =>
                 name != MetricNames.Diversity && !MetricNames.IsEvaluated(name) && trial.Metrics.ContainsKey(name)
             )
@@ -97,7 +98,7 @@ internal static class SweepEvents
     /// <summary>Returns the evaluation metrics of a checkpoint. Empty if the checkpoint wasn't evaluated.</summary>
     private static string FormatMetrics(Checkpoint checkpoint) =>
         string.Concat(
-            MetricNames
+            KnownMetrics
                 .All.Where(name => MetricNames.IsEvaluated(name) && checkpoint.Metrics.ContainsKey(name))
                 .Select(name => $" {name} {Terminal.FormatNumber(checkpoint.Metrics[name])}")
         );

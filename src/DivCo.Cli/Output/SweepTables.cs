@@ -1,6 +1,6 @@
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -226,7 +226,7 @@ internal static class SweepTables
         }
 
         var hasWinner = sweep.Status.Best.Length > 0 && sweep.Status.Trials.Count > 1;
-        if (hasWinner && MetricNames.Describe(compared) is { Length: > 0 } meaning)
+        if (hasWinner && KnownMetrics.Describe(compared) is { Length: > 0 } meaning)
         {
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
             terminal.Out.WriteLine(
@@ -308,7 +308,7 @@ internal static class SweepTables
 
     /// <summary>Returns the names of the diversity losses that at least one trial reports.</summary>
     private static IEnumerable<string> GetLossNames(Sweep sweep) =>
-        MetricNames.DiversityTerms.Where(name => sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(name)));
+        KnownMetrics.DiversityTerms.Where(name => sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(name)));
 
     private static string Heading(string metric) => metric == MetricNames.SamplesPerS ? "samples/s" : metric;
 

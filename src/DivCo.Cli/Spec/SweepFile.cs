@@ -1,8 +1,8 @@
 using System.Text;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Spec;
 

@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Globalization;
 using DivCo.Cli.Options;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Verification;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Text.Json.Nodes;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Commands;

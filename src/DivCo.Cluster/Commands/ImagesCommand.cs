@@ -1,12 +1,12 @@
 using System.CommandLine;
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Commands;
 

@@ -1,10 +1,10 @@
 using System.CommandLine;
 using System.Text.Json;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
 using DivCo.Training.Tasks.ClassConditional;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;

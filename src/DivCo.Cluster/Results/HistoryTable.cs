@@ -1,6 +1,7 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Parquet;
 using Parquet.Schema;
 
@@ -15,7 +16,7 @@ internal static class HistoryTable
     /// <param name="metricsOf">Returns the path of a trial's metrics file, given the trial's index.</param>
     public static async Task Write(string path, Sweep sweep, Func<int, string> metricsOf)
     {
-        var names = MetricNames.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
+        var names = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
         DataField[] fields =
         [
             new DataField<int>("trial"),

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;

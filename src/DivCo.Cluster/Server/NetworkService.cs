@@ -2,8 +2,8 @@ using System.Security.Cryptography;
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

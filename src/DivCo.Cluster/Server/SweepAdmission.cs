@@ -3,9 +3,9 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

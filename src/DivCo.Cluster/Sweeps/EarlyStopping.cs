@@ -1,8 +1,8 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -3,9 +3,9 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

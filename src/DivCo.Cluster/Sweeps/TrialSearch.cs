@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

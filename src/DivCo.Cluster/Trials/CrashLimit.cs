@@ -1,5 +1,5 @@
 using DivCo.Cluster.Devices;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,6 +1,6 @@
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol.Rules;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 

@@ -4,12 +4,12 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 using DivCo.Training.Torch;
 

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
-using DivCo.Protocol.Rules;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -77,7 +78,7 @@ internal sealed class SimulatedCurve
     public IReadOnlyDictionary<string, double> CheckpointMetrics(int step)
     {
         var value = Value(step);
-        var figures = MetricNames
+        var figures = KnownMetrics
             .All.Where(name => !MetricNames.IsEvaluated(name) || _trial.Evaluation is not null)
             .ToDictionary(
                 name => name,

@@ -5,9 +5,9 @@ using DivCo.Cluster.Storage;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
+using DivCo.Training.Rules;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
 
 namespace DivCo.Cluster.Trials;

@@ -65,6 +65,7 @@ public static class SearchMethods
 {
     public const string Auto = "auto",
         Grid = "grid",
+        Population = "pbt",
         Random = "random";
 
     public static IReadOnlyList<SearchMethod> All { get; } =
@@ -83,7 +84,7 @@ public static class SearchMethods
             Learns: true
         ),
         new(
-            PopulationMethod.Name,
+            Population,
             "a population whose worst trials are replaced by copies of the best with other settings; finds settings that change during training",
             new PopulationMethod(),
             Replaces: true

@@ -127,7 +127,7 @@ public static class StoppingRules
             new HalvingRule()
         ),
         new(
-            PopulationMethod.Name,
+            SearchMethods.Population,
             "replaces the worst fifth by trials that continue from the best; with method: pbt",
             new PopulationMethod()
         ),

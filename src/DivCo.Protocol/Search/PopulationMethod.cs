@@ -7,8 +7,6 @@ namespace DivCo.Protocol.Search;
 /// </summary>
 internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
 {
-    public const string Name = "pbt";
-
     /// <summary>One in this many members counts as one of the best, and one in this many as one of the worst.</summary>
     private const int Share = 5;
 

@@ -1,37 +1,98 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Config;
 
 /// <summary>Sizes and layers of a trial's networks.</summary>
 public sealed record ModelConfig
 {
-    /// <summary>Height and width of an image in pixels: 32, 64, 128 or 256.</summary>
+    [Setting(
+        "model.image_size",
+        "Height and width of the images.",
+        Values = [32, 64, 128, 256],
+        Default = 32,
+        OtherNames = ["img_size", "resolution", "crop_size", "fine_size"]
+    )]
     public required int ImageSize { get; init; }
 
+    [Setting(
+        "model.channels",
+        "1 for grey images, 3 for colour.",
+        Values = [1, 3],
+        DefaultFrom = nameof(ChannelsDefault)
+    )]
     public required int Channels { get; init; }
 
-    /// <summary>Number of feature maps in the layer next to the image. Deeper layers have a multiple of this number.</summary>
+    [Setting(
+        "model.width",
+        "Channels of the first layers, which all other layers scale with.",
+        Min = 1,
+        Max = 1024,
+        Default = 128,
+        Paired = 64,
+        Unpaired = 64,
+        When = nameof(FieldConditions.OurNetworks),
+        OtherNames = ["ngf", "ndf", "base_channels", "hidden_size", "hidden_dim", "num_filters", "base_width"]
+    )]
     public required int Width { get; init; }
 
+    [Setting(
+        "model.latent_dim",
+        "Number of random inputs for each image; 0 for pix2pix and for your own generators without a latent.",
+        Min = 0,
+        Max = 4096,
+        DefaultFrom = nameof(LatentDimDefault),
+        OtherNames = ["latent_size", "z_dim", "nz", "noise_dim", "latent_channels"]
+    )]
     public required int LatentDim { get; init; }
 
-    /// <summary>Number of features after the random projection of <see cref="EncoderHead.Projection"/>. Not used without this projection.</summary>
+    [Setting(
+        "model.feature_dim",
+        "Number of features per image in the contrastive term.",
+        Min = 1,
+        Max = 4096,
+        Default = 128,
+        When = nameof(FieldConditions.ContrastiveHead)
+    )]
     public required int FeatureDim { get; init; }
 
+    [Setting(
+        "model.norm",
+        "Normalisation between the layers of the networks.",
+        Default = "batch",
+        When = nameof(FieldConditions.BuiltInClassNetworks),
+        OtherNames = ["normalization", "norm_layer"]
+    )]
     public required Norm Norm { get; init; }
 
-    /// <summary>True if the discriminator's weights are divided by their largest singular value.</summary>
+    [Setting(
+        "model.spectral_norm",
+        "Divide the discriminator's weights by their largest singular value.",
+        WhenAbsent = false,
+        When = nameof(FieldConditions.BuiltInDiscriminator)
+    )]
     public bool SpectralNorm { get; init; }
 
-    /// <summary>File of a generator exported from PyTorch. Null for the task's built-in generator.</summary>
+    [Setting(
+        "model.generator",
+        "File of your own generator, exported from PyTorch: absolute, or relative to the sweep file. docs/networks.md shows how to export it.",
+        When = nameof(FieldConditions.Exportable)
+    )]
     public string? Generator { get; init; }
 
-    /// <summary>File of a discriminator exported from PyTorch. Null for the task's built-in discriminator.</summary>
+    [Setting(
+        "model.discriminator",
+        "File of your own discriminator, exported from PyTorch: absolute, or relative to the sweep file.",
+        When = nameof(FieldConditions.Exportable)
+    )]
     public string? Discriminator { get; init; }
 
-    /// <summary>
-    /// File of an encoder exported from PyTorch. The contrastive term compares its features. Null to compare features of the discriminator instead.
-    /// </summary>
+    [Setting(
+        "model.encoder",
+        "File of your own network whose features the contrastive term compares, instead of the discriminator's: absolute, or relative to the sweep file. It's never trained.",
+        When = nameof(FieldConditions.OwnEncoder)
+    )]
     public string? Encoder { get; init; }
 
     /// <summary>
@@ -46,21 +107,41 @@ public sealed record ModelConfig
         where network.Item2 is not null
         select (network.Item1, network.Item2);
 
-    internal static ModelConfig Parse(ModelSpec model, Func<string, string> networkFile) =>
-        new()
+    internal static FieldDefault ChannelsDefault =>
+        new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };
+
+    internal static FieldDefault LatentDimDefault =>
+        new("100; paired and unpaired: 8; pix2pix with objective: none: 0")
         {
-            ImageSize = model.ImageSize,
-            Channels = model.Channels,
-            Width = model.Width,
-            LatentDim = model.LatentDim,
-            FeatureDim = model.FeatureDim,
-            Norm = Choice.Parse<Norm>(model.Norm),
-            SpectralNorm = model.SpectralNorm,
-            Generator = model.HasGenerator ? networkFile(model.Generator) : null,
-            Discriminator = model.HasDiscriminator ? networkFile(model.Discriminator) : null,
-            Encoder = model.HasEncoder ? networkFile(model.Encoder) : null,
-            AreDrawn = model.Initial == "drawn",
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Objective: "none" } when FieldConditions.IsPix2Pix(trial) => 0,
+                    { Task: TaskNames.Paired or TaskNames.Unpaired } => 8,
+                    _ => 100,
+                },
         };
+
+    [Setting(
+        "model.initial",
+        "Initial weights of your own networks: those in their files, or random ones of the same mean and spread, drawn for each seed.",
+        Values = ["file", "drawn"],
+        WhenAbsent = "file",
+        When = nameof(FieldConditions.OwnNetworks)
+    )]
+    internal static ModelConfig Parse(TrialSpec trial, Func<string, string> networkFile)
+    {
+        var model = TrialSettings.Read<ModelConfig>(trial);
+        return model with
+        {
+            Generator = FileOf(model.Generator),
+            Discriminator = FileOf(model.Discriminator),
+            Encoder = FileOf(model.Encoder),
+            AreDrawn = trial.Model.Initial == "drawn",
+        };
+
+        string? FileOf(string? network) => network is null ? null : networkFile(network);
+    }
 }
 
 /// <summary>The normalisation between convolutions.</summary>

@@ -1,44 +1,114 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Config;
 
 /// <summary>Adam (Kingma and Ba, 2015) with weight decay added to the gradient (L2, coupled).</summary>
 public sealed record OptimizerConfig
 {
+    [Setting(
+        "optimizer.lr",
+        "Learning rate of Adam.",
+        Above = 0,
+        Max = 1,
+        Default = 2e-4,
+        Unpaired = 1e-4,
+        MayChange = true,
+        OtherNames = ["learning_rate", "lr_g", "g_lr", "init_lr", "base_lr"]
+    )]
     public required double LearningRate { get; init; }
 
+    [Setting(
+        "optimizer.beta1",
+        "Adam's decay for the mean of the gradients.",
+        Min = 0,
+        Below = 1,
+        Default = 0.5,
+        MayChange = true,
+        OtherNames = ["beta_1", "adam_beta1", "b1"]
+    )]
     public required double Beta1 { get; init; }
 
+    [Setting(
+        "optimizer.beta2",
+        "Adam's decay for the mean of the squared gradients.",
+        Min = 0,
+        Below = 1,
+        Default = 0.999,
+        MayChange = true,
+        OtherNames = ["beta_2", "adam_beta2", "b2"]
+    )]
     public required double Beta2 { get; init; }
 
+    [Setting(
+        "optimizer.weight_decay",
+        "Share of each weight that is added to its gradient (L2).",
+        Min = 0,
+        Max = 1,
+        Default = 1e-4,
+        Paired = 0.0,
+        MayChange = true,
+        OtherNames = ["wd", "l2", "weightdecay"]
+    )]
     public required double WeightDecay { get; init; }
 
     /// <summary>Learning rate of the discriminators, as a multiple of <see cref="LearningRate"/>.</summary>
     public double DiscriminatorRate { get; init; } = 1;
 
-    /// <summary>
-    /// Decay of the running average of the generator's weights. Images are generated with these averaged weights. With 0, there's no average, and
-    /// images are generated with the weights themselves.
-    /// </summary>
+    [Setting(
+        "optimizer.average",
+        "Decay of a running average of the generator's weights, such as 0.999. Images are made with the average; 0: with the current weights.",
+        Min = 0,
+        Below = 1,
+        WhenAbsent = 0.0,
+        OtherNames = ["ema", "ema_decay", "ema_beta"]
+    )]
     public double Average { get; init; }
 
     public required LearningRateSchedule Schedule { get; init; }
 
-    /// <param name="steps">Number of steps of the whole training.</param>
-    internal static OptimizerConfig Parse(OptimizerSpec optimizer, int steps) =>
-        new()
+    internal static FieldDefault DecayFromDefault => new("half of steps") { OfTrial = trial => trial.Steps / 2 };
+
+    [Setting(
+        "optimizer.lr_discriminator",
+        "Learning rate of the discriminator; 0: the same as the generator's, optimizer.lr.",
+        Type = typeof(double),
+        Min = 0,
+        Max = 1,
+        WhenAbsent = 0.0,
+        When = nameof(FieldConditions.TrainedInTurns),
+        MayChange = true,
+        OtherNames = ["lr_d", "d_lr", "lr_disc", "disc_lr", "learning_rate_d", "discriminator_lr"]
+    )]
+    [Setting(
+        "optimizer.schedule",
+        "Keep the learning rate constant, or let it fall linearly to 0 at the last step.",
+        Values = ["constant", "linear"],
+        Default = "constant",
+        OtherNames = ["lr_schedule", "lr_policy", "lr_scheduler", "scheduler"]
+    )]
+    [Setting(
+        "optimizer.decay_from",
+        "Step from which the learning rate falls.",
+        Type = typeof(int),
+        Min = 0,
+        Max = 10_000_000,
+        DefaultFrom = nameof(DecayFromDefault),
+        When = nameof(FieldConditions.LinearSchedule)
+    )]
+    internal static OptimizerConfig Parse(TrialSpec trial)
+    {
+        var optimizer = trial.Optimizer;
+        var schedule =
+            optimizer.Schedule == "linear"
+                ? LearningRateSchedule.Linear(optimizer.DecayFrom, trial.Steps)
+                : LearningRateSchedule.Constant;
+        return TrialSettings.Read<OptimizerConfig>(trial) with
         {
-            LearningRate = optimizer.Lr,
-            Beta1 = optimizer.Beta1,
-            Beta2 = optimizer.Beta2,
-            WeightDecay = optimizer.WeightDecay,
             DiscriminatorRate = optimizer.LrDiscriminator > 0 ? optimizer.LrDiscriminator / optimizer.Lr : 1,
-            Average = optimizer.Average,
-            Schedule =
-                optimizer.Schedule == "linear"
-                    ? LearningRateSchedule.Linear(optimizer.DecayFrom, steps)
-                    : LearningRateSchedule.Constant,
+            Schedule = schedule,
         };
+    }
 }
 
 /// <summary>The schedule of the learning rate: a factor for each step of a training.</summary>

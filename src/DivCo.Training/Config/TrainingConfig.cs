@@ -1,17 +1,22 @@
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
-using TaskNames = DivCo.Protocol.Rules.Tasks;
+using DivCo.Training.Rules;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Config;
 
 /// <summary>
 /// The settings that determine a trial's weights. They are parsed from the trial's spec once, before training. So the training itself never compares
-/// names or fills in defaults.
+/// names or fills in defaults. <see cref="SettingAttribute"/> declares each of them.
 /// </summary>
 public sealed record TrainingConfig
 {
-    /// <summary>Name of a task in the catalog, for example <c>class_conditional</c>.</summary>
+    [Setting(
+        "task",
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images.",
+        Values = [TaskNames.ClassConditional, TaskNames.Paired, TaskNames.Unpaired],
+        Default = TaskNames.ClassConditional
+    )]
     public required string Task { get; init; }
 
     /// <summary>
@@ -26,67 +31,226 @@ public sealed record TrainingConfig
 
     public required OptimizerConfig Optimizer { get; init; }
 
-    /// <summary>Number of conditions in one step, summed over all shards.</summary>
+    [Setting(
+        "batch_size",
+        "Conditions per step, over all shards and workers.",
+        Min = 1,
+        Max = 8192,
+        Default = 32,
+        Paired = 1,
+        Unpaired = 1,
+        OtherNames = [
+            "batch",
+            "batchsize",
+            "bs",
+            "train_batch_size",
+            "per_device_train_batch_size",
+            "global_batch_size",
+        ]
+    )]
     public required int BatchSize { get; init; }
 
-    /// <summary>N: number of negative latents for each query.</summary>
+    [Setting(
+        "negatives",
+        "N: number of images with other latents that each query is compared with.",
+        Min = 1,
+        Max = 1024,
+        Default = 10,
+        When = nameof(FieldConditions.ContrastiveTerm),
+        OtherNames = ["num_negatives", "n_negatives"]
+    )]
     public required int Negatives { get; init; }
 
-    /// <summary>
-    /// n: only every n-th condition has a positive and negatives. The contrastive term of these conditions is multiplied by n, to make up for the
-    /// others.
-    /// </summary>
+    [Setting(
+        "contrast_every",
+        "Only one in this many conditions gets a positive and negatives, and it counts for all of them; 1: every condition, as in the paper.",
+        Min = 1,
+        Max = 1024,
+        DefaultFrom = nameof(ContrastEveryDefault),
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
     public int ContrastEvery { get; init; } = 1;
 
+    [Setting(
+        "steps",
+        "Training steps of batch_size conditions each; an epoch is the number of images divided by batch_size.",
+        Min = 1,
+        Max = 10_000_000,
+        Default = 2000,
+        MayChange = true,
+        OtherNames = [
+            "epochs",
+            "num_epochs",
+            "n_epochs",
+            "max_epochs",
+            "epoch",
+            "num_steps",
+            "max_steps",
+            "total_steps",
+            "iterations",
+            "niter",
+        ]
+    )]
     public required int Steps { get; init; }
 
     /// <summary>
     /// V: number of slices that the batch is divided into, so that several workers can share a step. <see cref="BatchSize"/> must be a multiple of V.
     /// </summary>
+    [Setting(
+        "shards.data",
+        "Parts that a batch is split into, and so the most workers that can share a step; must divide batch_size.",
+        Min = 1,
+        Max = 1024,
+        DefaultFrom = nameof(DataShardsDefault)
+    )]
     public required int DataShards { get; init; }
 
     /// <summary>K: number of parts that the negatives of each slice are divided into. <see cref="Negatives"/> must be a multiple of K.</summary>
-    public required int NegativeShards { get; init; }
+    [Setting(
+        "shards.negatives",
+        "Parts that the negatives of each query are split into; must divide negatives.",
+        Min = 1,
+        Max = 1024,
+        Default = 1,
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
+    public required int NegativeShards { get; init; } = 1;
 
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
+    [Setting(
+        "checkpoint.every",
+        "Steps between two checkpoints, each with a picture of samples.",
+        Min = 1,
+        Max = 10_000_000,
+        Default = 200,
+        OtherNames = ["save_every", "save_steps", "checkpoint_interval"]
+    )]
     public required int CheckpointEvery { get; init; }
 
-    /// <summary>Number of steps between reports of the losses.</summary>
+    [Setting(
+        "report_every",
+        "Steps between two reports of the losses.",
+        Min = 1,
+        Max = 1_000_000,
+        Default = 10,
+        OtherNames = ["log_every", "log_interval", "logging_steps"]
+    )]
     public required int ReportEvery { get; init; }
 
-    /// <summary>Seed of all random numbers in the trial, including initial weights.</summary>
+    [Setting(
+        "seed",
+        "Seed of all random numbers of the trial. A fixed seed may use all 64 bits.",
+        Min = 0,
+        Max = ParameterPath.MaxExactInteger,
+        DefaultFrom = nameof(SeedDefault),
+        OtherNames = ["random_seed", "manual_seed"]
+    )]
     public required ulong Seed { get; init; }
 
-    /// <summary>
-    /// True if each sample has a second random latent in addition to the contrastive term's query. The discriminator is then trained on the images of
-    /// both latents.
-    /// </summary>
+    [Setting(
+        "extra_code",
+        "Let the discriminator also judge an image with another random latent, besides the query.",
+        Default = true,
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
     public required bool ExtraCode { get; init; }
 
-    /// <summary>Temperature of the contrastive term.</summary>
+    [Setting(
+        "tau",
+        "Temperature of the contrastive term. With a smaller one, the nearest negatives count more.",
+        Min = 1e-6,
+        Max = 1000,
+        Default = 1.0,
+        Paired = 0.1,
+        When = nameof(FieldConditions.ContrastiveTerm),
+        MayChange = true,
+        OtherNames = ["temperature"]
+    )]
     public required double Tau { get; init; }
 
-    /// <summary>R: in every element of the latent, positives lie within this distance of their query, and negatives outside it.</summary>
+    // Above 3, hardly any latent from N(0, I) is far enough from the query, so negatives couldn't be drawn accurately.
+    [Setting(
+        "radius",
+        "R: maximum distance between the latents of a query and of its positive. Those of negatives lie farther away.",
+        Above = 0,
+        Max = 3,
+        Default = 0.001,
+        Paired = 0.01,
+        Unpaired = 0.01,
+        When = nameof(FieldConditions.ContrastiveTerm),
+        MayChange = true
+    )]
     public required double Radius { get; init; }
 
-    /// <summary>True if features are divided by their L2 norm.</summary>
+    [Setting(
+        "feature_norm",
+        "Scale features to length 1 before comparing them.",
+        Default = true,
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
     public required bool FeatureNorm { get; init; }
 
+    [Setting(
+        "contrastive_reduction",
+        "Combine the contrastive losses of a step's conditions by their mean or their sum.",
+        Default = "mean",
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
     public required Reduction ContrastiveReduction { get; init; }
 
+    [Setting(
+        "encoder_head",
+        "Project features to model.feature_dim numbers before the contrastive term compares them.",
+        Default = "projection",
+        When = nameof(FieldConditions.ContrastiveHead)
+    )]
     public required EncoderHead EncoderHead { get; init; }
 
+    [Setting(
+        "adversarial",
+        "Form of the adversarial loss.",
+        Default = "bce",
+        Paired = "lsgan",
+        Unpaired = "lsgan",
+        OtherNames = ["gan_mode", "gan_loss", "adversarial_loss"]
+    )]
     public required AdversarialForm Adversarial { get; init; }
 
+    [Setting(
+        "precision",
+        "Precision of convolutions and matrix products. tf32 and bf16 are faster on GPUs that support them, and give other weights.",
+        WhenAbsent = "float32"
+    )]
     public Precision Precision { get; init; }
 
-    /// <summary>Weight of the R1 penalty on the discriminator's gradient at real images. 0 turns it off.</summary>
+    [Setting(
+        "r1",
+        "Weight of the R1 penalty on the discriminator's gradient at real images; 0: none.",
+        Min = 0,
+        Max = 1_000_000,
+        WhenAbsent = 0.0,
+        When = nameof(FieldConditions.TrainedInTurns),
+        MayChange = true
+    )]
     public double R1 { get; init; }
 
     /// <summary>Number of discriminator updates in a step, each on its own batch. The generator is trained on the last of these batches.</summary>
+    [Setting(
+        "discriminator_updates",
+        "Discriminator updates per step, each on its own batch.",
+        Min = 1,
+        Max = 100,
+        WhenAbsent = 1,
+        When = nameof(FieldConditions.TrainedInTurns)
+    )]
     public int DiscriminatorUpdates { get; init; } = 1;
 
-    /// <summary>True if the discriminator sees randomly augmented images, both real and generated.</summary>
+    [Setting(
+        "augment",
+        "Show the discriminator randomly shifted, recoloured and partly masked images; this helps if you have few images.",
+        WhenAbsent = false,
+        When = nameof(FieldConditions.Classes)
+    )]
     public bool Augment { get; init; }
 
     /// <summary>Settings of the paired task. Null for other tasks.</summary>
@@ -94,6 +258,17 @@ public sealed record TrainingConfig
 
     /// <summary>Settings of the unpaired task. Null for other tasks.</summary>
     public UnpairedConfig? Unpaired { get; init; }
+
+    /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
+    internal TrialSpec Spec { get; init; } = new();
+
+    internal static FieldDefault ContrastEveryDefault =>
+        new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };
+
+    internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };
+
+    internal static FieldDefault DataShardsDefault =>
+        new("4, 2 or 1: the most that leaves at least 16 conditions in each") { OfSweep = spec => CountShards(spec) };
 
     /// <summary>Parses a trial that has all its defaults and has passed all checks. Fields that the trial doesn't use are absent.</summary>
     /// <param name="networkFile">
@@ -105,57 +280,55 @@ public sealed record TrainingConfig
         ArgumentNullException.ThrowIfNull(trial);
         ArgumentNullException.ThrowIfNull(networkFile);
         Choice.CheckNames(trial);
-        return new()
+        return TrialSettings.Read<TrainingConfig>(trial) with
         {
-            Task = trial.Task,
+            Spec = trial,
             Terms = ObjectiveTerm.ParseAll(trial),
-            Dataset = DatasetConfig.Parse(trial.Dataset),
-            Model = ModelConfig.Parse(trial.Model, networkFile),
-            Optimizer = OptimizerConfig.Parse(trial.Optimizer, trial.Steps),
-            BatchSize = trial.BatchSize,
-            Negatives = trial.Negatives,
-            ContrastEvery = trial.HasContrastEvery ? trial.ContrastEvery : 1,
-            Steps = trial.Steps,
-            DataShards = trial.Shards.Data,
-            NegativeShards = trial.Shards.HasNegatives ? trial.Shards.Negatives : 1,
-            CheckpointEvery = trial.Checkpoint.Every,
-            ReportEvery = trial.ReportEvery,
-            Seed = trial.Seed,
-            ExtraCode = trial.ExtraCode,
-            Tau = trial.Tau,
-            Radius = trial.Radius,
-            FeatureNorm = trial.FeatureNorm,
-            ContrastiveReduction = Choice.Parse<Reduction>(trial.ContrastiveReduction),
-            EncoderHead = Choice.Parse<EncoderHead>(trial.EncoderHead),
-            Adversarial = Choice.Parse<AdversarialForm>(trial.Adversarial),
-            Precision = Choice.Parse<Precision>(trial.Precision),
-            R1 = trial.R1,
-            DiscriminatorUpdates = trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1,
-            Augment = trial.Augment,
-            Paired = trial.Task == TaskNames.Paired ? PairedConfig.Parse(trial) : null,
+            Dataset = DatasetConfig.Parse(trial),
+            Model = ModelConfig.Parse(trial, networkFile),
+            Optimizer = OptimizerConfig.Parse(trial),
+            Paired = trial.Task == TaskNames.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
             Unpaired = trial.Task == TaskNames.Unpaired ? UnpairedConfig.Parse(trial) : null,
         };
+    }
+
+    /// <summary>
+    /// Returns the largest of 4, 2 and 1 shards that leaves at least 16 conditions in a shard, for any batch size that a trial
+    /// can have. Smaller shards cost time and make batch statistics inaccurate.
+    /// </summary>
+    private static int CountShards(SweepSpec spec)
+    {
+        const int FewestConditions = 16;
+        var space = new FieldValues(spec);
+        List<long> batches = [.. space.Integers("batch_size"), .. space.Corners.Select(trial => trial.BatchSize)];
+        int[] counts = [4, 2];
+        return counts.FirstOrDefault(
+            shards => batches.TrueForAll(batch => batch % shards == 0 && batch / shards >= FewestConditions),
+            defaultValue: 1
+        );
     }
 }
 
 /// <summary>A term of the generator's loss.</summary>
-/// <param name="Name">Name of the objective that the term implements: <c>divco</c>, <c>mode_seeking</c>, <c>latent_regression</c>.</param>
+/// <param name="Name">Name of the objective that the term implements, such as <c>divco</c>.</param>
 /// <param name="Weight">Factor of the term. A term with weight 0 is still computed and reported.</param>
 public sealed record ObjectiveTerm(string Name, double Weight)
 {
-    /// <summary>Returns the terms of a trial: the one that its objective names, even with weight 0, and all others with a positive weight.</summary>
-    internal static IReadOnlyList<ObjectiveTerm> ParseAll(TrialSpec trial)
-    {
-        ObjectiveTerm[] known =
+    internal static FieldRule ObjectiveRule =>
+        new FieldRule.Names([.. Declarations.Objectives.Select(objective => objective.Name), "none"]);
+
+    [Setting(
+        "objective",
+        "Loss that should make images of one condition differ. Its weight has a default.",
+        RuleFrom = nameof(ObjectiveRule),
+        Default = "divco"
+    )]
+    internal static IReadOnlyList<ObjectiveTerm> ParseAll(TrialSpec trial) =>
         [
-            new("divco", trial.LambdaContra),
-            new("mode_seeking", trial.LambdaMs),
-            new("latent_regression", trial.LambdaZ),
+            .. from objective in Declarations.Objectives
+            where objective.IsIn(trial)
+            select new ObjectiveTerm(objective.Name, objective.WeightIn(trial)),
         ];
-        return trial.Objective == "none"
-            ? []
-            : [.. known.Where(term => term.Name == trial.Objective || term.Weight > 0)];
-    }
 }
 
 /// <summary>The formula of the adversarial loss.</summary>
@@ -215,18 +388,38 @@ public sealed class TrainingConfigException(string message, Exception? inner = n
 /// <summary>The images that a trial trains on, and their preparation.</summary>
 public sealed record DatasetConfig
 {
-    /// <summary>Name of a data set in the catalog, for example <c>fashion-mnist</c>.</summary>
+    [Setting(
+        "dataset.name",
+        "Data set to train on; image-folder means your own images.",
+        RuleFrom = nameof(NameRule),
+        Default = "fashion-mnist",
+        Paired = "edges-to-fashion",
+        Unpaired = "sneakers-to-boots",
+        OtherNames = ["data", "dataset", "dataset_name"]
+    )]
     public required string Name { get; init; }
 
-    /// <summary>Folder with the images of data set <c>image-folder</c>, absolute or relative to the data root. Null for other data sets.</summary>
+    [Setting(
+        "dataset.path",
+        "Folder of the images for image-folder: absolute, relative to the sweep file, or relative to DIVCO_DATA. Other machines look for it below their own DIVCO_DATA.",
+        OtherNames = ["data_dir", "dataroot", "data_path", "data_root"]
+    )]
     public string? Path { get; init; }
 
-    /// <summary>
-    /// Height and width to which images of a folder are resized before they are cropped to the model's size. Null for the model's size.
-    /// </summary>
+    [Setting(
+        "dataset.load_size",
+        "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
+        Min = 32,
+        Max = 1024,
+        DefaultFrom = nameof(LoadSizeDefault)
+    )]
     public int? LoadSize { get; init; }
 
-    /// <summary>True if training images are mirrored at random, each with probability 1/2.</summary>
+    [Setting(
+        "dataset.flip",
+        "Mirror training images at random, each with probability 1/2.",
+        DefaultFrom = nameof(FlipDefault)
+    )]
     public required bool Flip { get; init; }
 
     /// <summary>
@@ -234,59 +427,43 @@ public sealed record DatasetConfig
     /// </summary>
     public bool? Crop { get; init; }
 
-    /// <summary>True if a class also includes the images in subfolders of its folder.</summary>
+    [Setting(
+        "dataset.subfolders",
+        "Include images in subfolders of a class's folder, for image-folder.",
+        WhenAbsent = false,
+        OtherNames = ["recursive"]
+    )]
     public bool Subfolders { get; init; }
 
     /// <summary>True if the second image of a pair is the input and the first one the target.</summary>
     public bool IsReversed { get; init; }
 
-    internal static DatasetConfig Parse(DatasetSpec dataset) =>
-        new()
+    internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
+
+    internal static FieldDefault LoadSizeDefault =>
+        new("model.image_size; paired and unpaired: 9/8 of it") { OfSweep = KnownDataset.LoadSize };
+
+    internal static FieldDefault FlipDefault =>
+        new("false; image-folder of paired and unpaired: true") { OfSweep = KnownDataset.Flip };
+
+    [Setting(
+        "dataset.crop",
+        "Use the middle square of each image of an image-folder, or squeeze the whole image into a square.",
+        Values = ["center", "none"],
+        DefaultText = "center if images differ in size, else none"
+    )]
+    [Setting(
+        "dataset.direction",
+        "Which image of a pair is the input. AtoB: the left one, or the one in folder A; BtoA: the other one.",
+        Values = ["AtoB", "BtoA"],
+        WhenAbsent = "AtoB",
+        When = nameof(FieldConditions.Pairs),
+        OtherNames = ["direction", "which_direction"]
+    )]
+    internal static DatasetConfig Parse(TrialSpec trial) =>
+        TrialSettings.Read<DatasetConfig>(trial) with
         {
-            Name = dataset.Name,
-            Path = dataset.HasPath ? dataset.Path : null,
-            LoadSize = dataset.HasLoadSize ? dataset.LoadSize : null,
-            Flip = dataset.Flip,
-            Crop = dataset.HasCrop ? dataset.Crop == "center" : null,
-            Subfolders = dataset.Subfolders,
-            IsReversed = dataset.Direction == "BtoA",
+            Crop = trial.Dataset.HasCrop ? trial.Dataset.Crop == "center" : null,
+            IsReversed = trial.Dataset.Direction == "BtoA",
         };
-}
-
-/// <summary>Converts choices in a spec, such as <c>cross_cycle</c>, to enum members with the same names.</summary>
-public static class Choice
-{
-    /// <summary>Converts a name such as <c>cross_cycle</c> to the member <c>CrossCycle</c>.</summary>
-    /// <param name="name">Name in the spec. If the trial doesn't use the field, the name is empty, and the first member is returned.</param>
-    public static T Parse<T>(string name)
-        where T : struct, Enum
-    {
-        ArgumentNullException.ThrowIfNull(name);
-        return name.Length == 0
-            ? default
-            : Enum.Parse<T>(name.Replace("_", "", StringComparison.Ordinal), ignoreCase: true);
-    }
-
-    /// <summary>
-    /// Checks that this release knows all choices in a trial, such as <c>cross_cycle</c>. If a later release accepted the sweep, the trial may
-    /// contain newer choices.
-    /// </summary>
-    /// <exception cref="TrainingConfigException">A choice is unknown.</exception>
-    internal static void CheckNames(TrialSpec trial)
-    {
-        foreach (var field in TrialFields.All)
-        {
-            if (
-                field.Rule is FieldRule.Names known
-                && ParameterPath.Get(trial, field.Path) is string name
-                && !known.Members.Contains(name)
-            )
-            {
-                throw new TrainingConfigException(
-                    $"trial.{field.Path}: this release doesn't know '{name}', only {string.Join(", ", known.Members)}; "
-                        + "continue the sweep with the release that accepted it."
-                );
-            }
-        }
-    }
 }

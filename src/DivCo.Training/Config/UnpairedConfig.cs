@@ -1,10 +1,17 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Config;
 
 /// <summary>Settings that only the unpaired task has.</summary>
 public sealed record UnpairedConfig
 {
+    [Setting(
+        "reconstruction",
+        "Reconstruct images from content and attributes that were swapped between two images (DRIT), or only from their translation.",
+        Default = "cross_cycle",
+        When = nameof(FieldConditions.Domains)
+    )]
     public required Reconstruction Reconstruction { get; init; }
 
     /// <summary>The network whose features the contrastive term compares.</summary>
@@ -14,6 +21,14 @@ public sealed record UnpairedConfig
     /// Number of times that a step updates the content discriminator. 0 if there is no content discriminator. The last of these updates uses the
     /// images that the step translates; each earlier one uses images of its own.
     /// </summary>
+    [Setting(
+        "content_updates",
+        "Updates of the content discriminator per step.",
+        Min = 1,
+        Max = 100,
+        Default = 3,
+        When = nameof(FieldConditions.CrossCycle)
+    )]
     public required int ContentUpdates { get; init; }
 
     /// <summary>Weight of the mean absolute distance between an image and its reconstruction.</summary>
@@ -26,11 +41,9 @@ public sealed record UnpairedConfig
     public required double LambdaKl { get; init; }
 
     internal static UnpairedConfig Parse(TrialSpec trial) =>
-        new()
+        TrialSettings.Read<UnpairedConfig>(trial) with
         {
-            Reconstruction = Choice.Parse<Reconstruction>(trial.Reconstruction),
             Encoder = Choice.Parse<UnpairedEncoder>(trial.Encoder),
-            ContentUpdates = trial.ContentUpdates,
             LambdaL1 = trial.LambdaL1,
             LambdaKl = trial.LambdaKl,
         };

@@ -129,7 +129,7 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
     public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot)
     {
         ArgumentNullException.ThrowIfNull(trial);
-        var dataset = DatasetConfig.Parse(trial.Dataset);
+        var dataset = DatasetConfig.Parse(trial);
         return Create(trial.Task, dataset, trial.Model.ImageSize, trial.Model.Channels, split, dataRoot);
     }
 

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
-using TaskNames = DivCo.Protocol.Rules.Tasks;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Data;
 

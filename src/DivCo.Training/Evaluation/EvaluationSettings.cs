@@ -1,9 +1,10 @@
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
@@ -12,6 +13,14 @@ namespace DivCo.Training.Evaluation;
 public sealed record EvaluationSettings
 {
     /// <summary>Number of images to generate, and the maximum number of real images to compare them with. At least 100.</summary>
+    [Setting(
+        "evaluation.samples",
+        "Number of images that are generated and compared with the test images.",
+        Min = 100,
+        Max = 50_000,
+        Default = 2000,
+        When = nameof(FieldConditions.Evaluation)
+    )]
     public int Samples { get; init; } = 10_000;
 
     /// <summary>Names of the metrics to compute, from <see cref="EvaluationMetrics"/>.</summary>
@@ -86,10 +95,50 @@ public sealed record TrialEvaluation(
     string CacheFolder
 )
 {
+    internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
+
+    internal static FieldRule FeaturesRule => NetworkFields.EvaluationRule("classifier", "none");
+
+    internal static FieldRule PerceptualRule => NetworkFields.EvaluationRule("classifier");
+
     /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
     /// <param name="test">Opens the test split of the trial's data set.</param>
     /// <param name="cacheFolder">Folder of trained classifiers.</param>
     /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
+    [Setting(
+        "evaluation.every",
+        "Steps between two evaluations; a multiple of checkpoint.every.",
+        Type = typeof(int),
+        Min = 1,
+        Max = 10_000_000,
+        DefaultFrom = nameof(EveryDefault),
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    // The lower limit is the number of images that the generator makes in one call. Above the upper limit, messages between ranks would
+    // become too long.
+    [Setting(
+        "evaluation.images_per_step",
+        "Maximum number of images that are generated and analysed between two steps, over all workers.",
+        Type = typeof(int),
+        Min = 50,
+        Max = 5000,
+        Default = 100,
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    [Setting(
+        "evaluation.features",
+        "Features to compare images by: those of a classifier that is first trained on the data set, or of an exported network (relative to the sweep file). With none, only metrics of pixels are computed.",
+        RuleFrom = nameof(FeaturesRule),
+        WhenAbsent = "classifier",
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    [Setting(
+        "evaluation.perceptual",
+        "Network for perceptual_diversity: the classifier, or an exported network such as LPIPS (relative to the sweep file).",
+        RuleFrom = nameof(PerceptualRule),
+        WhenAbsent = "classifier",
+        When = nameof(FieldConditions.FeatureEvaluation)
+    )]
     public static TrialEvaluation? Parse(
         TrialSpec trial,
         Func<Dataset> test,
@@ -103,9 +152,8 @@ public sealed record TrialEvaluation(
             ? new TrialEvaluation(
                 evaluation.Every,
                 evaluation.ImagesPerStep,
-                new EvaluationSettings
+                TrialSettings.Read<EvaluationSettings>(trial) with
                 {
-                    Samples = evaluation.Samples,
                     Metrics = evaluation.Features == "none" ? EvaluationMetrics.PixelMetrics : EvaluationMetrics.All,
                     FeatureNetwork = FileOf(evaluation.Features),
                     PerceptualNetwork = FileOf(evaluation.Perceptual),

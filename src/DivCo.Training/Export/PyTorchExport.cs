@@ -2,7 +2,7 @@ using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
-using TaskNames = DivCo.Protocol.Rules.Tasks;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Export;
 

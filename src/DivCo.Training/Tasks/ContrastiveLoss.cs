@@ -1,4 +1,5 @@
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 using TorchSharp;
 using static TorchSharp.torch;
 
@@ -12,6 +13,15 @@ namespace DivCo.Training.Tasks;
 /// <param name="negatives">N: number of negatives for each query.</param>
 /// <param name="tau">The temperature.</param>
 /// <param name="every">n: the term is computed only for every n-th condition, and multiplied by n to make up for the conditions left out.</param>
+[Objective(
+    Name,
+    Weight = "lambda_contra",
+    WeightHelp = "Weight of the contrastive term, introduced by DivCo.",
+    Paired = 0.3,
+    Metric = Metric,
+    MetricHelp = "contrastive loss: ln(negatives + 1) if images don't depend on their latents, lower if they do",
+    Order = 1
+)]
 internal sealed class ContrastiveLoss(double weight, int negatives, double tau, Reduction reduction, int every = 1)
     : IDisposable
 {

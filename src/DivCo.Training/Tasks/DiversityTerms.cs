@@ -1,4 +1,5 @@
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -6,21 +7,14 @@ namespace DivCo.Training.Tasks;
 
 /// <summary>
 /// The loss terms that make images of the same condition differ if their latents differ. The trial's config sets their names and weights. To add a
-/// term, write a class derived from <see cref="DiversityTerm"/>, and add it to the list of known terms and to <see cref="ObjectiveTerm.ParseAll"/>.
-/// Tasks need no change.
+/// term, write a class derived from <see cref="DiversityTerm"/>, with an <see cref="ObjectiveAttribute"/>. Tasks need no change.
 /// </summary>
 internal sealed class DiversityTerms : IDisposable
 {
-    private static readonly (string Name, DiversityTerm Term)[] _known =
-    [
-        ("mode_seeking", new ModeSeekingLoss()),
-        ("latent_regression", new LatentRegression()),
-    ];
-
     /// <exception cref="TrainingConfigException">The config names an unknown term.</exception>
     public DiversityTerms(TrainingConfig config)
     {
-        var names = (string[])[ContrastiveLoss.Name, .. _known.Select(known => known.Name)];
+        var names = Declarations.Objectives.Select(objective => objective.Name).ToList();
         if (config.Terms.FirstOrDefault(term => !names.Contains(term.Name)) is { } unknown)
         {
             throw new TrainingConfigException(
@@ -40,18 +34,18 @@ internal sealed class DiversityTerms : IDisposable
             : null;
         SummedTerms =
         [
-            .. _known
-                .Where(known => weights.ContainsKey(known.Name))
-                .Select(known => (known.Term, weights[known.Name])),
+            .. from objective in Declarations.Objectives
+            where objective.Name != ContrastiveLoss.Name && weights.ContainsKey(objective.Name)
+            select (objective, (DiversityTerm)TrialSettings.Read(objective.Term, config.Spec), weights[objective.Name]),
         ];
-        HasSecondCode = Contrast is null || SummedTerms.Any(term => term.Term.ComparesCodes) || config.ExtraCode;
+        HasSecondCode = Contrast is null || SummedTerms.Any(term => term.Objective.ComparesCodes) || config.ExtraCode;
     }
 
     /// <summary>The contrastive term, the only one that compares feature vectors. Null if the trial doesn't use it.</summary>
     public ContrastiveLoss? Contrast { get; }
 
     /// <summary>The terms that are computed from sums over all samples, with their weights.</summary>
-    public IReadOnlyList<(DiversityTerm Term, double Weight)> SummedTerms { get; }
+    public IReadOnlyList<(ObjectiveAttribute Objective, DiversityTerm Term, double Weight)> SummedTerms { get; }
 
     /// <summary>
     /// True if each sample has a second random latent, independent of its first one (the query). The discriminator sees the images of both, and some
@@ -61,7 +55,7 @@ internal sealed class DiversityTerms : IDisposable
     public bool HasSecondCode { get; }
 
     /// <summary>True if a term needs a network that estimates latents from images.</summary>
-    public bool EstimatesLatents => SummedTerms.Any(term => term.Term.EstimatesLatents);
+    public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);
 
     /// <summary>Number of elements in the result of <see cref="Sums"/>.</summary>
     public int Length => SummedTerms.Sum(term => term.Term.Length);
@@ -73,7 +67,7 @@ internal sealed class DiversityTerms : IDisposable
             ? null
             : cat([
                 .. SummedTerms.Select(term =>
-                    term.Term.ComparesCodes && samples.Code is null
+                    term.Objective.ComparesCodes && samples.Code is null
                         ? samples.Neighbour.new_zeros([term.Term.Length], float64)
                         : term.Term.Sums(samples)
                 ),
@@ -87,10 +81,10 @@ internal sealed class DiversityTerms : IDisposable
     public IEnumerable<LossTerm> Losses(params Tensor[] sums)
     {
         var offset = 0;
-        foreach (var (term, weight) in SummedTerms)
+        foreach (var (objective, term, weight) in SummedTerms)
         {
             yield return new LossTerm(
-                term.Metric,
+                objective.Metric,
                 weight,
                 sums.Select(one => term.Loss(one.narrow(0, offset, term.Length))).Aggregate(Layers.Add)
             );
@@ -104,17 +98,8 @@ internal sealed class DiversityTerms : IDisposable
 /// <summary>A loss term that is computed from sums over all samples of the batch. So its value doesn't depend on the number of shards.</summary>
 internal abstract class DiversityTerm
 {
-    /// <summary>Name of the metric that reports the term's value, without its weight.</summary>
-    public abstract string Metric { get; }
-
     /// <summary>Number of elements in the result of <see cref="Sums"/>.</summary>
     public abstract int Length { get; }
-
-    /// <summary>True if the term compares images of two independent latents of a condition.</summary>
-    public virtual bool ComparesCodes => false;
-
-    /// <summary>True if the term needs a network that estimates latents from images.</summary>
-    public virtual bool EstimatesLatents => false;
 
     /// <summary>Returns the sums over the samples of a shard, float64, [<see cref="Length"/>].</summary>
     public abstract Tensor Sums(ShardSamples samples);

@@ -1,3 +1,4 @@
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -9,17 +10,22 @@ namespace DivCo.Training.Tasks;
 /// condition, divided by the mean absolute difference between their latents. Both means are taken over the whole batch, so there is one ratio for
 /// each batch, not one for each pair.
 /// </summary>
+[Objective(
+    "mode_seeking",
+    Weight = "lambda_ms",
+    WeightHelp = "Weight of the mode-seeking term, the distance between images divided by the distance between their latents.",
+    Metric = "loss_ms",
+    MetricHelp = "mode-seeking loss: lower if images of different latents differ more",
+    ComparesCodes = true,
+    Order = 2
+)]
 internal sealed class ModeSeekingLoss : DiversityTerm
 {
     private static readonly Scalar Epsilon = 1e-5.ToScalar();
     private static readonly Scalar One = 1.ToScalar();
 
-    public override string Metric => "loss_ms";
-
     /// <summary>Four numbers: the sum and the number of the absolute differences between images, then the same for latents.</summary>
     public override int Length => 4;
-
-    public override bool ComparesCodes => true;
 
     public override Tensor Sums(ShardSamples samples)
     {

@@ -4,7 +4,7 @@ using DivCo.Training.Tasks.ClassConditional;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Torch;
-using TaskNames = DivCo.Protocol.Rules.Tasks;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Tasks;
 

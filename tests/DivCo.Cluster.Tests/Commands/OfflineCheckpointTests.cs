@@ -1,10 +1,10 @@
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Tests.Commands;
 

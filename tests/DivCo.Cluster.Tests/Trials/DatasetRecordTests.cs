@@ -1,10 +1,10 @@
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

@@ -22,7 +22,7 @@ public sealed class EvaluationTests
         Assert.Empty(Figures(plain));
         Assert.Equal(
             MetricNames
-                .All.Where(MetricNames.IsEvaluated)
+                .EvaluatedLower.Concat(MetricNames.EvaluatedHigher)
                 .Except([MetricNames.TargetError, MetricNames.NearestError])
                 .Order(StringComparer.Ordinal),
             Figures(alone).Keys

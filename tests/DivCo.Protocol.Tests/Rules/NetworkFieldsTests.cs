@@ -1,5 +1,5 @@
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Protocol.Tests.Rules;
 

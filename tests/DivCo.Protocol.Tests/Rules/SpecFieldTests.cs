@@ -1,10 +1,10 @@
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests.Rules;
 
-/// <summary>The table of spec fields. To add a field, add a row: these tests fail if anything in the row is missing.</summary>
+/// <summary>The fields of a sweep. These tests fail if anything in the declaration of a field is missing.</summary>
 public sealed class SpecFieldTests
 {
     private static readonly SweepSpec[] _sweeps =
@@ -46,23 +46,14 @@ public sealed class SpecFieldTests
     public void Every_default_is_a_value_that_its_own_row_allows() =>
         Assert.All(_sweeps, sweep => Assert.Empty(SweepSpecRules.Check(sweep)));
 
-    /// <summary>
-    /// If the default of field B depends on field A, <c>Decides</c> must be true for A.
-    /// Otherwise, a trial for which the search draws A would get the wrong default for B.
-    /// </summary>
+    /// <summary>Clients have no libtorch. No test of this project loads it in another way.</summary>
     [Fact]
-    public void Fields_that_decide_the_defaults_of_others_are_marked()
+    public void Reading_the_declarations_does_not_load_libtorch()
     {
-        var unmarked =
-            from sweep in _sweeps
-            from field in TrialFields.All
-            where !field.Decides && field.HasMeaningIn(sweep.Trial)
-            from value in Others(field)
-            let changed = ParameterPath.With(Emptied(sweep.Trial, field), [new(field.Path, value)])
-            from other in TrialFields.All
-            where other != field && !Equals(DefaultOf(other, Emptied(sweep.Trial, field)), DefaultOf(other, changed))
-            select $"{field.Path} decides about {other.Path}";
-        Assert.Empty(unmarked.Distinct());
+        Assert.NotEmpty(SweepFields.All);
+        Assert.DoesNotContain(File.ReadLines("/proc/self/maps"), line =>
+            line.Contains("libtorch", StringComparison.OrdinalIgnoreCase)
+        );
     }
 
     /// <summary>
@@ -101,25 +92,5 @@ public sealed class SpecFieldTests
             string text => Value.ForString(text),
             bool truth => Value.ForBool(truth),
             var number => Value.ForNumber(Convert.ToDouble(number)),
-        };
-
-    private static TrialSpec Emptied(TrialSpec trial, SpecField field)
-    {
-        var emptied = trial.Clone();
-        ParameterPath.Clear(emptied, field.Path);
-        return emptied;
-    }
-
-    private static object? DefaultOf(SpecField field, TrialSpec trial) =>
-        field.HasMeaningIn(trial) ? field.Default?.OfTrial?.Invoke(trial) ?? "none" : null;
-
-    private static IEnumerable<Value> Others(SpecField field) =>
-        field.Rule switch
-        {
-            FieldRule.Range range => [Value.ForNumber(range.Max), Value.ForNumber(Math.Floor(range.Max / 2))],
-            FieldRule.Numbers numbers => numbers.Members.Select(Value.ForNumber),
-            FieldRule.Names names => names.Members.Select(Value.ForString),
-            FieldRule.Truth => [Value.ForBool(true), Value.ForBool(false)],
-            _ => [Value.ForString("x")],
         };
 }

@@ -1,5 +1,5 @@
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests.Rules;
@@ -126,7 +126,7 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"trial": {"model": {"imageSize": 64}}}""", "trial.model.image_size", "fashion-mnist")]
     [InlineData("""{"trial": {"model": {"channels": 3}}}""", "trial.model.channels", "fashion-mnist")]
-    [InlineData("""{"trial": {"model": {"norm": "layer"}}}""", "trial.model.norm", "batch, instance, none")]
+    [InlineData("""{"trial": {"model": {"norm": "layer"}}}""", "trial.model.norm", "none, batch, instance")]
     [InlineData(
         """{"trial": {"batchSize": 32, "shards": {"data": 3}}}""",
         "trial.shards.data",
@@ -146,7 +146,7 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"metrics": [{"name": "diversity"}, {"name": "loss_ms"}]}""",
         "metrics[1].name",
-        "with lambda_ms above 0"
+        "lambda_ms above 0"
     )]
     [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 1, "max": 0.5}}}""",

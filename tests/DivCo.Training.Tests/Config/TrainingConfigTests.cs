@@ -1,7 +1,7 @@
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;

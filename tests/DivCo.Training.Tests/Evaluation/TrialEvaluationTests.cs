@@ -1,8 +1,8 @@
 using DivCo.Protocol;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Tests.Evaluation;
 
@@ -53,7 +53,7 @@ public sealed class TrialEvaluationTests
     public void The_figures_have_one_name_in_the_spec_and_in_the_checkpoint() =>
         Assert.Equal(
             EvaluationMetrics.All.Order(StringComparer.Ordinal),
-            MetricNames.All.Where(MetricNames.IsEvaluated).Order(StringComparer.Ordinal)
+            KnownMetrics.All.Where(MetricNames.IsEvaluated).Order(StringComparer.Ordinal)
         );
 
     private static TrialSpec Complete(EvaluationSpec? evaluation) =>

@@ -1,8 +1,8 @@
 using System.Text.Json;
-using DivCo.Protocol.Rules;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using YamlDotNet.Serialization;
 
 namespace DivCo.Training.Tests.Golden;

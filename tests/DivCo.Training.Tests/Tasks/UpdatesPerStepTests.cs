@@ -6,7 +6,6 @@ using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
-using Rules = DivCo.Protocol.Rules;
 
 namespace DivCo.Training.Tests.Tasks;
 

@@ -1,7 +1,8 @@
 using System.Runtime.Intrinsics.X86;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// A suggestion to change a field so that a sweep trains faster on the given devices. It's never a default: these fields affect the

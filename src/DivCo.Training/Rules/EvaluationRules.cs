@@ -1,6 +1,7 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Checks the settings of evaluations, for all values that the search can draw. Evaluations must happen at checkpoints, end before the next
@@ -34,14 +35,14 @@ internal static class EvaluationRules
     /// </summary>
     private static Violation? CheckMetric((string Field, string Name) metric, FieldValues space) =>
         metric.Name is MetricNames.ModeCoverage or MetricNames.ModeHits
-        && KnownDataset.FindIn(space).Find(set => !set.HasModes) is { } other
+        && space.Corners.Select(KnownDataset.Of).FirstOrDefault(set => set is { HasModes: false }) is { } other
             ? new(
                 metric.Field,
                 $"{metric.Name} exists only with dataset.name: {string.Join(" and ", KnownDataset.Names(set => set.HasModes))}, not with {other.Name}; use coverage"
             )
         : MetricNames.IsEvaluated(metric.Name)
         && !MetricNames.EvaluatedWithoutNet.Contains(metric.Name)
-        && space.Texts("evaluation.features").Contains("none")
+        && space.Corners.Any(trial => trial.Evaluation.Features == "none")
             ? new(
                 metric.Field,
                 $"{metric.Name} needs a feature network, which evaluation.features: none turns off; use features: classifier, or one of {string.Join(", ", MetricNames.EvaluatedWithoutNet)}"
@@ -66,9 +67,9 @@ internal static class EvaluationRules
     /// </summary>
     private static Violation? CheckDuration(FieldValues space)
     {
-        var samples = space.Integers("evaluation.samples").DefaultIfEmpty(0).Max();
-        var images = Math.Max(1, space.Integers(ImagesPerStep).DefaultIfEmpty(long.MaxValue).Min());
-        var checkpoint = space.Integers(CheckpointEvery).DefaultIfEmpty(long.MaxValue).Min();
+        long samples = space.Corners.Max(trial => trial.Evaluation.Samples);
+        long images = Math.Max(1, space.Corners.Min(trial => trial.Evaluation.ImagesPerStep));
+        long checkpoint = space.Corners.Min(trial => trial.Checkpoint.Every);
         var steps = (3 * samples / images) + 1;
         return steps <= checkpoint
             ? null

@@ -1,6 +1,6 @@
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>Values of a trial's <c>task</c>.</summary>
 public static class Tasks

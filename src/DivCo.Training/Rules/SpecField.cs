@@ -1,6 +1,6 @@
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// A field of the spec: its allowed values, its default, its purpose, and the trials that use it. Validation, defaults, help texts, the JSON Schema
@@ -16,11 +16,8 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     /// <summary>Decides which trials use the field. Null if all of them do.</summary>
     public FieldCondition? When { get; init; }
 
-    /// <summary>
-    /// True if the defaults or conditions of other fields depend on this field. If the search draws this field, each drawn trial gets its own
-    /// defaults for those other fields.
-    /// </summary>
-    public bool Decides { get; init; }
+    /// <summary>Type of a trial's field in trial.proto: string, bool, int, ulong or double. Null for other fields.</summary>
+    public Type? Type { get; init; }
 
     /// <summary>
     /// True if a trial that continues from another trial's checkpoint may have a different value, because the field affects neither tensor shapes nor
@@ -37,7 +34,8 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
 /// <summary>The condition under which a trial uses a field. The field is never set in other trials.</summary>
 /// <param name="Text">Completes the sentence "is only used ...".</param>
 /// <param name="Holds">
-/// Returns true for a trial that uses the field. The function is called only with trials in which all fields that the condition depends on are set.
+/// Returns true for a trial that uses the field. The trial may still lack fields and groups. Compare numbers only with 0, because
+/// <see cref="SweepSpace"/> treats all positive values alike.
 /// </param>
 /// <param name="Error">Error message for trials that don't use the field: the reason, and what to do.</param>
 public sealed record FieldCondition(string Text, Func<TrialSpec, bool> Holds, string Error);
@@ -49,10 +47,7 @@ public sealed record FieldCondition(string Text, Func<TrialSpec, bool> Holds, st
 /// <param name="Text">The value in words, with its exceptions.</param>
 public sealed record FieldDefault(string Text)
 {
-    /// <summary>
-    /// Returns the default of a trial. Null if the trial has none. May depend on fields that are marked with
-    /// <see cref="SpecField.Decides"/>.
-    /// </summary>
+    /// <summary>Returns the default of a trial, or null if it has none. May depend on any other field; the trial may still lack fields and groups.</summary>
     internal Func<TrialSpec, object?>? OfTrial { get; init; }
 
     /// <summary>Returns one default for all trials of a sweep. May depend on all values that the trials can have.</summary>
@@ -66,11 +61,7 @@ public sealed record FieldDefault(string Text)
 
     public static implicit operator FieldDefault(string value) => Always(value);
 
-    public static implicit operator FieldDefault(double value) => Always(value);
-
     public static implicit operator FieldDefault(int value) => Always(value);
-
-    public static implicit operator FieldDefault(bool value) => Always(value);
 
     /// <summary>
     /// Creates the default of a field that earlier releases didn't have. Its value must not change how trials train: 0, false or the first allowed

@@ -1,7 +1,8 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Checks name, method, metric, limits and resources. The table <see cref="SweepFields"/> has the allowed values of most fields. This class also

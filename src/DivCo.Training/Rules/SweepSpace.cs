@@ -3,7 +3,7 @@ using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>Creates the search space of a sweep. A point has only the parameters that its trial uses.</summary>
 public static class SweepSpace
@@ -13,8 +13,7 @@ public static class SweepSpace
     {
         ArgumentNullException.ThrowIfNull(spec);
         var searched = TrialFields.All.Where(field => spec.Parameters.ContainsKey(field.Path)).ToList();
-        var deciding = searched.Where(field => field.Decides).Select(field => field.Path).ToList();
-        if (deciding.Count == 0 || searched.All(field => field.When is null))
+        if (searched.All(field => field.When is null))
         {
             return new SearchSpace(spec.Parameters);
         }
@@ -23,7 +22,7 @@ public static class SweepSpace
         // there are few cases to cache, even in a large search space.
         var cases = new ConcurrentDictionary<string, IReadOnlySet<string>>();
         return new SearchSpace(spec.Parameters, values =>
-            cases.GetOrAdd(string.Join('\n', deciding.Select(path => Case(values.GetValueOrDefault(path)))), _ =>
+            cases.GetOrAdd(string.Join('\n', searched.Select(field => Case(values.GetValueOrDefault(field.Path)))), _ =>
             {
                 var trial = SweepDefaults.Resolve(spec, values);
                 return searched.Where(field => field.HasMeaningIn(trial)).Select(field => field.Path).ToHashSet();
@@ -31,18 +30,12 @@ public static class SweepSpace
         );
     }
 
-    private static string Case(Value? value)
-    {
-        if (value is null)
+    private static string Case(Value? value) =>
+        value switch
         {
-            return "";
-        }
-
-        if (value.KindCase != Value.KindOneofCase.NumberValue)
-        {
-            return value.ToString();
-        }
-
-        return value.NumberValue > 0 ? "+" : "0";
-    }
+            null => "",
+            { HasStringValue: true } => value.StringValue,
+            { BoolValue: true } or { NumberValue: > 0 } => "+",
+            _ => "0",
+        };
 }

@@ -1,9 +1,11 @@
 using System.Globalization;
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Board;
 
 /// <summary>The table of trials.csv and of the page's downloads: one line per trial, with its parameters and latest metrics.</summary>
 public static class TrialsCsv
@@ -11,7 +13,7 @@ public static class TrialsCsv
     public static string Write(IReadOnlyList<Trial> trials)
     {
         var parameters = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
-        var metrics = MetricNames.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
+        var metrics = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
         Column[] columns =
         [
             new("sweep", trial => TrialId.Parse(trial.Id).Sweep),

@@ -1,8 +1,9 @@
 using System.Text.RegularExpressions;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>A rule for the values that a field allows. It tests values, and describes the allowed ones in words.</summary>
 public abstract record FieldRule

@@ -1,7 +1,8 @@
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>Checks that metrics, early termination, repeats and the order of results fit together.</summary>
 internal static class GoalRules
@@ -11,13 +12,12 @@ internal static class GoalRules
     /// <summary>Losses that only some trials report, each with its condition.</summary>
     private static readonly (string Metric, string When, Func<TrialSpec, bool> IsIn)[] _reported =
     [
-        (
-            MetricNames.LossContra,
-            "the contrastive term: objective: divco, or lambda_contra above 0",
-            FieldConditions.HasContrastiveTerm
+        .. from objective in Declarations.Objectives
+        select (
+            objective.Metric,
+            $"objective: {objective.Name}, or {objective.Weight} above 0",
+            (Func<TrialSpec, bool>)objective.IsIn
         ),
-        (MetricNames.LossMs, "lambda_ms above 0, as with objective: mode_seeking", trial => trial.LambdaMs > 0),
-        (MetricNames.LossLatent, "lambda_z above 0, as with objective: latent_regression", trial => trial.LambdaZ > 0),
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
         (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
@@ -25,11 +25,10 @@ internal static class GoalRules
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),
     ];
 
-    /// <param name="representatives">Output of <see cref="TrialDefaults.Representatives"/>.</param>
-    public static IEnumerable<Violation> Check(SweepSpec spec, IReadOnlyList<TrialSpec> representatives) =>
-        CheckReported(spec, representatives)
+    public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
+        CheckReported(spec, space)
             .Concat(CheckMetrics(spec))
-            .Concat(CheckRungs(spec))
+            .Concat(CheckRungs(spec, space))
             .Concat(CheckRepeats(spec))
             .Concat(CheckPopulation(spec));
 
@@ -39,8 +38,8 @@ internal static class GoalRules
     private static List<Violation> CheckPopulation(SweepSpec spec)
     {
         const int Fewest = 5;
-        var isRule = spec.EarlyTerminate?.Type == PopulationMethod.Name;
-        if (spec.Method != PopulationMethod.Name)
+        var isRule = spec.EarlyTerminate?.Type == SearchMethods.Population;
+        if (spec.Method != SearchMethods.Population)
         {
             return isRule
                 ?
@@ -99,10 +98,10 @@ internal static class GoalRules
             ? spec.Metrics.Select((metric, k) => (Field: $"metrics[{k}].name", metric.Name))
             : [(Field: "metric.name", spec.Metric.Name)];
 
-    private static IEnumerable<Violation> CheckReported(SweepSpec spec, IReadOnlyList<TrialSpec> representatives) =>
+    private static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
         from entry in MetricsOf(spec)
         from loss in _reported
-        where loss.Metric == entry.Name && !representatives.Any(loss.IsIn)
+        where loss.Metric == entry.Name && !space.Corners.Any(loss.IsIn)
         select new Violation(
             entry.Field,
             $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.EnergyDistance}"
@@ -123,7 +122,7 @@ internal static class GoalRules
         {
             if (
                 (
-                    SearchRules.OneOf($"metrics[{k}].name", metrics[k].Name, MetricNames.All)
+                    SearchRules.OneOf($"metrics[{k}].name", metrics[k].Name, KnownMetrics.All)
                     ?? SearchRules.OneOf(
                         $"metrics[{k}].goal",
                         metrics[k].Goal,
@@ -158,9 +157,8 @@ internal static class GoalRules
     }
 
     /// <summary>Checks that trials reach a rung, which is a checkpoint with the metric, before they end.</summary>
-    private static IEnumerable<Violation> CheckRungs(SweepSpec spec)
+    private static IEnumerable<Violation> CheckRungs(SweepSpec spec, FieldValues space)
     {
-        var space = new FieldValues(spec);
         if (spec.EarlyTerminate is not { } rule)
         {
             yield break;
@@ -174,10 +172,10 @@ internal static class GoalRules
             );
         }
 
-        var every = Evaluated(spec)
-            ? space.Integers("evaluation.every").DefaultIfEmpty(1).Max()
-            : space.Integers("checkpoint.every").DefaultIfEmpty(1).Max();
-        var steps = space.Integers("steps").DefaultIfEmpty(long.MaxValue).Min();
+        long every = space.Corners.Max(trial =>
+            Evaluated(spec) ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every
+        );
+        var steps = space.Corners.Min(trial => trial.Steps);
         var first = (Math.Max(rule.HasMinSteps ? rule.MinSteps : 1, 1) + every - 1) / Math.Max(1, every) * every;
         if (first >= steps)
         {

@@ -1,7 +1,8 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Fields that name networks exported from PyTorch. In a sweep file, such a field contains the path of the network's file. On a cluster, it

@@ -1,10 +1,11 @@
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf.Collections;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Checks the searched parameters: each path must lead to a field, and the field must allow every value that can be drawn.

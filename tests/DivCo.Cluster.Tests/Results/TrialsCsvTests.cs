@@ -1,7 +1,8 @@
+using DivCo.Board;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Cluster.Tests.Results;
 
 public sealed class TrialsCsvTests
 {

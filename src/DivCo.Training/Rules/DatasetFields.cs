@@ -1,7 +1,7 @@
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>The paths of a sweep's image folders, whether the sweep has one folder or searches several.</summary>
 public static class DatasetFields

@@ -1,8 +1,9 @@
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Adds the defaults to specs. The result is stored when a sweep is submitted, so later releases can't change the sweep's settings.
@@ -48,7 +49,7 @@ public static class SweepDefaults
     /// <param name="spec">Output of <see cref="Apply"/>.</param>
     /// <param name="drawn">Drawn parameters by path.</param>
     public static TrialSpec Resolve(SweepSpec spec, IEnumerable<KeyValuePair<string, Value>> drawn) =>
-        TrialDefaults.Resolve(spec, ParameterPath.With(spec.Trial, drawn));
+        TrialDefaults.Complete(ParameterPath.With(spec.Trial, drawn));
 }
 
 /// <summary>Checks the rules of sweeps. The client checks them before it sends a sweep, and the server checks them again.</summary>
@@ -85,15 +86,15 @@ public static class SweepSpecRules
     public static IReadOnlyList<Violation> Check(SweepSpec spec)
     {
         var complete = SweepDefaults.Apply(spec);
-        var representatives = TrialDefaults.Representatives(complete);
+        var space = new FieldValues(complete);
         return
         [
             .. SearchRules.Check(complete),
-            .. GoalRules.Check(complete, representatives),
+            .. GoalRules.Check(complete, space),
             .. ParameterRules.Check(complete),
             .. TrialRules.Check(complete),
-            .. TrialDefaults.FindUnused(complete, representatives),
-            .. CombinationRules.Check(TrialDefaults.WithAllDefaults(complete, representatives), representatives),
+            .. TrialDefaults.FindUnused(space),
+            .. CombinationRules.Check(complete, space),
         ];
     }
 

@@ -1,8 +1,9 @@
 using System.Runtime.CompilerServices;
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>Counts the trials that a sweep can have. Equal settings give equal weights, so each combination is trained only once.</summary>
 public static class TrialCount

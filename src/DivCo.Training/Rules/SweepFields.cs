@@ -1,7 +1,8 @@
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Fields of a sweep except its trial, one row each. A new field needs a line in <c>sweep.proto</c>, a row here, and code that uses it. A
@@ -56,7 +57,7 @@ public static class SweepFields
         },
         new(
             "metric.name",
-            new FieldRule.Names([.. MetricNames.All]),
+            new FieldRule.Names([.. KnownMetrics.All]),
             "Metric that trials and checkpoints are compared by."
         )
         {
@@ -189,7 +190,7 @@ public static class SweepFields
             )
             {
                 OfSweep = spec =>
-                    spec.Method == PopulationMethod.Name ? PopulationMethod.Name
+                    spec.Method == SearchMethods.Population ? SearchMethods.Population
                     : spec.EarlyTerminate is null ? null
                     : "asha",
             },

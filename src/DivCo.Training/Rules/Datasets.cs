@@ -1,7 +1,8 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Rules;
+namespace DivCo.Training.Rules;
 
 /// <summary>A data set that trials can select by its name. This record has only what the rules need; DivCo.Training reads the images.</summary>
 /// <param name="Images">Number of training images. For a data set with two domains, the number per domain. Null for the user's own images.</param>
@@ -51,9 +52,8 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     internal static IReadOnlyList<string> Names(Func<KnownDataset, bool> which) =>
         [.. All.Where(which).Select(set => set.Name)];
 
-    /// <summary>Returns the known data sets that the trials of a sweep can use.</summary>
-    internal static List<KnownDataset> FindIn(FieldValues space) =>
-        [.. space.Texts("dataset.name").SelectMany(name => All.Where(set => set.Name == name))];
+    /// <summary>Returns the data set of a complete trial. Null if its name is unknown.</summary>
+    internal static KnownDataset? Of(TrialSpec trial) => All.FirstOrDefault(set => set.Name == trial.Dataset.Name);
 
     /// <summary>Returns the default of <c>model.channels</c>: 3 if all data sets of the sweep can be in colour, otherwise 1.</summary>
     internal static object Channels(SweepSpec spec) =>
@@ -80,9 +80,8 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
             : null;
 
     private static bool AllMatch(SweepSpec spec, Func<KnownDataset, bool> such) =>
-        FindIn(new FieldValues(spec)) is { Count: > 0 } sets
-        && sets.Count == new FieldValues(spec).Texts("dataset.name").Count()
-        && sets.All(such);
+        new FieldValues(spec).Texts("dataset.name").ToList() is { Count: > 0 } names
+        && names.TrueForAll(name => All.Any(set => set.Name == name && such(set)));
 
     private static bool HasClasses(SweepSpec spec) =>
         new FieldValues(spec).Texts("task").Contains(Rules.Tasks.ClassConditional);
@@ -115,10 +114,13 @@ internal static class DatasetRules
 
     private static Violation? CheckTask(FieldValues space) =>
         (
-            from task in space.Texts("task")
-            where TrialFields.Get("task").Rule.Allows(Value.ForString(task))
-            from set in KnownDataset.FindIn(space)
-            where !set.Tasks.Contains(task)
+            from trial in space.Corners
+            let task = trial.Task
+            let set = KnownDataset.Of(trial)
+            where
+                TrialFields.Get("task").Rule.Allows(Value.ForString(task))
+                && set is not null
+                && !set.Tasks.Contains(task)
             select new Violation(
                 space.FieldOf(Name),
                 $"{set.Name} does not fit task {task}, which trains on {Kind(task)}; "
@@ -136,16 +138,17 @@ internal static class DatasetRules
 
     private static Violation? CheckForm(FieldValues space, string path, Func<DatasetForm, (int Only, string Why)> of) =>
         (
-            from set in KnownDataset.FindIn(space)
-            where set.Form is not null
+            from trial in space.Corners
+            let set = KnownDataset.Of(trial)
+            where set?.Form is not null
             let need = of(set.Form!)
-            from value in space.Integers(path)
+            let value = (int)ParameterPath.Get(trial, path)!
             where value != need.Only && TrialFields.Get(path).Rule.Allows(Value.ForNumber(value))
             select new Violation(space.FieldOf(path), $"{value} does not fit {set.Name}: {need.Why}; use {need.Only}")
         ).FirstOrDefault();
 
     private static Violation? CheckPath(FieldValues space) =>
-        space.Texts(Name).Contains(KnownDataset.ImageFolder) && !space.IsSet("dataset.path")
+        space.Corners.Any(trial => trial.Dataset.Name == KnownDataset.ImageFolder) && !space.IsSet("dataset.path")
             ? new(
                 "trial.dataset.path",
                 $"is missing; dataset.name: {KnownDataset.ImageFolder} needs the folder with the images, absolute or below each server's DIVCO_DATA"
@@ -153,7 +156,11 @@ internal static class DatasetRules
             : null;
 
     private static Violation? CheckUse(FieldValues space, string path, Func<KnownDataset, bool> fits) =>
-        space.IsSet(path) && KnownDataset.FindIn(space).Find(set => !fits(set)) is { } other
+        space
+            .Corners.Where(trial => ParameterPath.Get(trial, path) is not null)
+            .Select(KnownDataset.Of)
+            .FirstOrDefault(set => set is not null && !fits(set))
+            is { } other
             ? new(
                 space.FieldOf(path),
                 $"can't be used with {other.Name}, only with {string.Join(", ", KnownDataset.Names(fits))}; remove it, or use another data set"
@@ -162,9 +169,10 @@ internal static class DatasetRules
 
     private static Violation? CheckLoadSize(FieldValues space) =>
         (
-            from load in space.Integers("dataset.load_size")
-            from size in space.Integers("model.image_size")
-            where load < size
+            from trial in space.Corners
+            let load = trial.Dataset.LoadSize
+            let size = trial.Model.ImageSize
+            where trial.Dataset.HasLoadSize && load < size
             select new Violation(
                 space.FieldOf("dataset.load_size"),
                 $"{load} is less than model.image_size {size}, to which the resized images are cropped; use at least {size}"
@@ -177,9 +185,11 @@ internal static class DatasetRules
     /// </summary>
     private static Violation? CheckBatchSize(FieldValues space) =>
         (
-            from set in KnownDataset.FindIn(space)
-            let most = space.Texts("task").Contains(Tasks.ClassConditional) ? set.Images : set.Images / 2
-            from batch in space.Integers("batch_size")
+            from trial in space.Corners
+            let set = KnownDataset.Of(trial)
+            where set is not null
+            let most = trial.Task == Tasks.ClassConditional ? set.Images : set.Images / 2
+            let batch = trial.BatchSize
             where batch > most && TrialFields.Get("batch_size").Rule.Allows(Value.ForNumber(batch))
             select new Violation(
                 space.FieldOf("batch_size"),

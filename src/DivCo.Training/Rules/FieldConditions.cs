@@ -1,0 +1,155 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Rules;
+
+/// <summary>Conditions under which a trial uses a field, each with the error message for trials that don't use the field.</summary>
+internal static class FieldConditions
+{
+    public static readonly FieldCondition DiversityTerm = new(
+        "with an objective other than none",
+        trial => trial.Objective != "none",
+        "isn't used with objective: none, which has no diversity term; remove it, or choose another objective"
+    );
+
+    public static readonly FieldCondition ContrastiveTerm = new(
+        "with the contrastive term: objective: divco, or lambda_contra above 0",
+        HasContrastiveTerm,
+        "isn't used without the contrastive term; remove it, or use objective: divco, or another objective with lambda_contra above 0"
+    );
+
+    public static readonly FieldCondition LinearSchedule = new(
+        "with optimizer.schedule: linear",
+        trial => trial.Optimizer?.Schedule == "linear",
+        "isn't used with a constant learning rate; remove it, or use optimizer.schedule: linear"
+    );
+
+    public static readonly FieldCondition Images = new(
+        "with tasks paired and unpaired",
+        trial => trial.Task is Tasks.Paired or Tasks.Unpaired,
+        "belongs to tasks paired and unpaired; remove it"
+    );
+
+    public static readonly FieldCondition Pairs = new(
+        "with task paired",
+        trial => trial.Task == Tasks.Paired,
+        "belongs to task paired; remove it"
+    );
+
+    public static readonly FieldCondition ImageEncoder = new(
+        "with the contrastive term and built-in networks of tasks paired and unpaired",
+        trial => trial.Task is Tasks.Paired or Tasks.Unpaired && HasOurNetworks(trial) && HasContrastiveTerm(trial),
+        "belongs to the contrastive term and built-in networks of tasks paired and unpaired; remove it"
+    );
+
+    public static readonly FieldCondition LatentEncoder = new(
+        "if images are encoded into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle",
+        trial =>
+            (trial.Task == Tasks.Paired && trial.Model?.Architecture != "pix2pix" && HasOurNetworks(trial))
+            || (trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle"),
+        "belongs to tasks that encode images into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle; remove it"
+    );
+
+    public static readonly FieldCondition Evaluation = new(
+        "with evaluation: {...} below trial",
+        trial => trial.Evaluation is not null,
+        "cannot be searched alone; write evaluation: {} below trial to have checkpoints evaluated"
+    );
+
+    public static readonly FieldCondition FeatureEvaluation = new(
+        "with evaluation: {...} below trial, and features other than none",
+        trial => trial.Evaluation is { Features: not "none" },
+        "is only used by an evaluation with features; write evaluation: {} below trial without features: none, or remove this field"
+    );
+
+    public static readonly FieldCondition OurNetworks = new(
+        "with at least one built-in network",
+        HasOurNetworks,
+        "isn't used if both model.generator and model.discriminator are your own networks; remove it"
+    );
+
+    public static readonly FieldCondition ContrastiveHead = new(
+        "with task: class_conditional and the contrastive term",
+        trial => trial.Task == Tasks.ClassConditional && HasContrastiveTerm(trial),
+        "belongs to the contrastive term of task: class_conditional; remove it"
+    );
+
+    public static readonly FieldCondition BuiltInClassNetworks = new(
+        "with the built-in networks of task: class_conditional",
+        trial => trial.Task == Tasks.ClassConditional && HasOurNetworks(trial),
+        "belongs to the built-in networks of task: class_conditional; other tasks and your own networks have fixed norms: remove it"
+    );
+
+    public static readonly FieldCondition Classes = new(
+        "with task: class_conditional",
+        trial => trial.Task == Tasks.ClassConditional,
+        "belongs to task: class_conditional; remove it"
+    );
+
+    public static readonly FieldCondition Exportable = new(
+        "with tasks class_conditional and paired",
+        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired,
+        "belongs to tasks class_conditional and paired; remove it"
+    );
+
+    public static readonly FieldCondition TrainedInTurns = new(
+        "with task: class_conditional, or with your own networks",
+        IsTrainedInTurns,
+        "belongs to task: class_conditional, or to your own networks; remove it"
+    );
+
+    public static readonly FieldCondition OwnEncoder = new(
+        "with the contrastive term of task: class_conditional, or of your own networks",
+        trial => IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
+        "belongs to the contrastive term of task: class_conditional, or of your own networks; remove it"
+    );
+
+    public static readonly FieldCondition OwnNetworks = new(
+        "with your own networks",
+        trial => trial.Model is { HasGenerator: true } or { HasDiscriminator: true },
+        "belongs to your own networks, model.generator and model.discriminator; remove it"
+    );
+
+    public static readonly FieldCondition BuiltInDiscriminator = new(
+        "with the built-in discriminator of task: class_conditional",
+        trial => trial.Task == Tasks.ClassConditional && trial.Model is not { HasDiscriminator: true },
+        "belongs to the built-in discriminator of task: class_conditional, and yours has its own norms; remove it"
+    );
+
+    public static readonly FieldCondition BuiltInPairNetworks = new(
+        "with the built-in networks of task: paired",
+        trial => trial.Task == Tasks.Paired && HasOurNetworks(trial),
+        "belongs to the built-in networks of task: paired; remove it"
+    );
+
+    public static readonly FieldCondition Domains = new(
+        "with task: unpaired",
+        trial => trial.Task == Tasks.Unpaired,
+        "belongs to task: unpaired; remove it"
+    );
+
+    public static readonly FieldCondition CrossCycle = new(
+        "with task: unpaired and reconstruction: cross_cycle",
+        trial => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle",
+        "belongs to task: unpaired with reconstruction: cross_cycle; remove it"
+    );
+
+    /// <summary>Returns true if at least one network is built in.</summary>
+    public static bool HasOurNetworks(TrialSpec trial) =>
+        trial.Model is not { HasGenerator: true, HasDiscriminator: true };
+
+    /// <summary>An unknown objective counts as contrastive, so that a typo in its name causes only one error.</summary>
+    public static bool HasContrastiveTerm(TrialSpec trial) =>
+        trial.Objective != "none"
+        && (
+            trial.Objective == "divco"
+            || trial.LambdaContra > 0
+            || Declarations.Objectives.All(objective => objective.Name != trial.Objective)
+        );
+
+    public static bool IsPix2Pix(TrialSpec trial) =>
+        trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
+
+    /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
+    private static bool IsTrainedInTurns(TrialSpec trial) =>
+        trial.Task == Tasks.ClassConditional || (trial.Task == Tasks.Paired && !HasOurNetworks(trial));
+}

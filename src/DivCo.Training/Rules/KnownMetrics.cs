@@ -1,0 +1,70 @@
+using static DivCo.Protocol.MetricNames;
+
+namespace DivCo.Training.Rules;
+
+/// <summary>All metrics of a trial: those of <see cref="Protocol.MetricNames"/>, and those that objectives declare.</summary>
+public static class KnownMetrics
+{
+    /// <summary>Terms of the generator loss that make images of one condition differ.</summary>
+    public static IReadOnlyList<string> DiversityTerms { get; } =
+    [.. Declarations.Objectives.Select(objective => objective.Metric)];
+
+    public static IReadOnlyList<string> All { get; } =
+    [
+        LossD,
+        LossG,
+        LossR1,
+        LossAdv,
+        .. DiversityTerms,
+        LossL1,
+        LossKl,
+        SamplesPerS,
+        EnergyDistance,
+        Diversity,
+        SampleVariance,
+        .. EvaluatedLower,
+        .. EvaluatedHigher,
+    ];
+
+    /// <summary>Returns each name once, in the order of <see cref="All"/>. Other names follow alphabetically.</summary>
+    public static string[] Sort(IEnumerable<string> names)
+    {
+        var given = names.ToHashSet();
+        return [.. All.Where(given.Contains), .. given.Except(All).Order(StringComparer.Ordinal)];
+    }
+
+    /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
+    public static string Describe(string metric) =>
+        metric switch
+        {
+            LossD => "loss of the discriminator",
+            LossG => "loss of the generator: the adversarial term plus each other term times its weight",
+            LossAdv => "adversarial part of the generator's loss",
+            LossR1 => "R1 penalty on the discriminator's gradient at real images, without its weight",
+            LossL1 => "distance between images and their targets",
+            LossKl => "divergence of encoded latents from the normal distribution",
+            SamplesPerS => "conditions that a trial trains on per second",
+            EnergyDistance =>
+                "distance between generated and training images: about 0 for real images, above 1 for very bad ones",
+            Diversity => "pixel difference between images of one condition; it doesn't measure their quality",
+            SampleVariance => "variance of pixels between images of one condition; the lowest value of all conditions",
+            "frechet_distance" =>
+                "feature distance between generated and real images (FID): quality and variety in one number",
+            "kernel_distance" => "feature distance between generated and real images (KID), reliable with few images",
+            "kernel_distance_error" => "standard error of the kernel distance",
+            "ndb" => "number of bins, out of 100, that generated and real images fill differently",
+            "jsd" => "Jensen-Shannon divergence between generated and real images over 100 bins",
+            "precision" => "share of generated images that look real",
+            "recall" => "share of real images that the generator can reproduce",
+            "density" => "closeness of generated to real images; about 1 for real images",
+            "coverage" => "share of real images with a generated image nearby",
+            "perceptual_diversity" =>
+                "perceptual difference between images of one condition (LPIPS); a higher value than for real images isn't better",
+            ModeCoverage => "share of a condition's modes that appear in the images",
+            ModeHits => "share of images that belong to a mode",
+            TargetError => "distance between an image and its target",
+            NearestError =>
+                "distance between the target and the nearest of 20 images; low only if the images vary as the targets do",
+            _ => Declarations.Objectives.FirstOrDefault(objective => objective.Metric == metric)?.MetricHelp ?? "",
+        };
+}

@@ -1,0 +1,144 @@
+using System.Text;
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+using Google.Protobuf.Reflection;
+
+namespace DivCo.Cli.Tests;
+
+/// <summary>Files that are generated from the declarations of the settings. <c>tests/generate</c> runs these tests to write them.</summary>
+public sealed class GeneratedFileTests
+{
+    private static readonly Dictionary<Type, string> _protoTypes = new()
+    {
+        [typeof(string)] = "string",
+        [typeof(bool)] = "bool",
+        [typeof(int)] = "int32",
+        [typeof(ulong)] = "uint64",
+        [typeof(double)] = "double",
+    };
+
+    [Fact]
+    public void The_proto_of_a_trial_is_up_to_date() => Compare("protos/divco/v1/trial.proto", Proto());
+
+    [Fact]
+    public async Task The_schema_and_the_page_of_fields_are_up_to_date()
+    {
+        Compare("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out);
+        Compare("docs/fields.md", Page());
+    }
+
+    private static void Compare(string file, string text)
+    {
+        var path = Path.Combine(RecipeTests.Repository(), file);
+        if (File.ReadAllText(path) != text)
+        {
+            Assert.True(
+                Environment.GetEnvironmentVariable("DIVCO_GENERATE") == "1",
+                $"{file} is out of date; run tests/generate"
+            );
+            File.WriteAllText(path, text);
+        }
+    }
+
+    private static string Proto()
+    {
+        var proto = new StringBuilder(
+            """
+            // A trial's settings: everything that affects its weights and its metrics, and nothing else.
+            // tests/generate writes this file from the declarations in the code. Don't edit it.
+            syntax = "proto3";
+
+            package divco.v1;
+
+            option csharp_namespace = "DivCo.Protocol.V1";
+
+            """
+        );
+        var groups = Declarations
+            .FindSettings()
+            .ToLookup(field => field.Path.Contains('.') ? field.Path.Split('.')[0] : "trial");
+        foreach (var message in groups)
+        {
+            List<ProtoField> fields =
+            [
+                .. from field in message
+                select new ProtoField(
+                    $"optional {_protoTypes[field.Type!]}",
+                    field.Path.Split('.')[^1],
+                    Comment(field)
+                ),
+                .. from inner in groups
+                where message.Key == "trial" && inner.Key != "trial"
+                select new ProtoField(MessageName(inner.Key), inner.Key, ""),
+            ];
+            AppendMessage(proto, MessageName(message.Key), fields);
+        }
+
+        return proto.ToString();
+    }
+
+    /// <summary>Fields that the compiled message has keep their places and numbers. New fields come last, with the next numbers.</summary>
+    private static void AppendMessage(StringBuilder proto, string name, List<ProtoField> fields)
+    {
+        var compiled = TrialReflection.Descriptor.FindTypeByName<MessageDescriptor>(name)?.Fields.InDeclarationOrder()
+            ?? [];
+        var last = compiled.Select(field => field.FieldNumber).DefaultIfEmpty().Max();
+        proto.Append($"\nmessage {name} {{\n");
+        foreach (var field in fields.OrderBy(field => Find(field)?.Index ?? int.MaxValue))
+        {
+            proto.Append($"{field.Comment}  {field.Type} {field.Name} = {Find(field)?.FieldNumber ?? ++last};\n");
+        }
+
+        proto.Append("}\n");
+
+        FieldDescriptor? Find(ProtoField field) => compiled.FirstOrDefault(old => old.Name == field.Name);
+    }
+
+    private static string MessageName(string group) => $"{char.ToUpperInvariant(group[0])}{group[1..]}Spec";
+
+    private static string Comment(SpecField field)
+    {
+        var values = NetworkFields.Contains($"trial.{field.Path}")
+            ? "Give the SHA-256 from NetworkService instead of a file's path."
+            : $"Values: {field.Rule.Allowed}.";
+        var byDefault = field.Default is null ? "" : $" Default: {field.Default.Text}.";
+        var only = field.When is null ? "" : $"  // Only {field.When.Text}.\n";
+        return $"  // {field.Help}\n  // {values}{byDefault}\n{only}";
+    }
+
+    private static string Page()
+    {
+        var page = new StringBuilder(
+            """
+            # All fields of a sweep file
+
+            `tests/generate` writes this page from the declarations in the code; `divco explain FIELD` says the same. Paths are those below `spec`.
+            Any field below `trial` may stand in `parameters` instead, by its path there (`tau`, `model.width`), to be searched.
+
+            """
+        );
+        var heading = "";
+        foreach (var field in SweepFields.All)
+        {
+            if (Heading(field) is var next && next != heading)
+            {
+                heading = next;
+                page.Append($"\n## {heading}\n\n| field | values | default | what it is |\n|---|---|---|---|\n");
+            }
+
+            var only = field.When is null ? "" : $" Only {field.When.Text}.";
+            page.Append(
+                $"| `{field.Path}` | {field.Rule.Allowed} | {field.Default?.Text ?? ""} | {field.Help}{only} |\n"
+            );
+        }
+
+        return page.ToString();
+    }
+
+    private static string Heading(SpecField field) =>
+        field.Path.StartsWith("trial.", StringComparison.Ordinal) ? "The trial"
+        : field.Path.StartsWith("parameters.", StringComparison.Ordinal) ? "A searched parameter"
+        : "The sweep";
+
+    private sealed record ProtoField(string Type, string Name, string Comment);
+}
