@@ -1,10 +1,10 @@
 # syntax=docker/dockerfile:1.7
-# Image with divco and divco-server, for the manifests in deploy/kubernetes. From the root of the repository:
+# Image with divco, for the manifests in deploy/kubernetes. From the root of the repository:
 #
 #   docker build -f deploy/docker/Dockerfile -t divco-cluster:0.3.1 .
 #   docker build -f deploy/docker/Dockerfile -t divco-cluster:0.3.1-cuda --build-arg TORCH_BACKEND=cuda .
 #
-# It has the programs of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
+# It has the program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
 ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble
 
@@ -28,4 +28,4 @@ ENV NVIDIA_VISIBLE_DEVICES=void NVIDIA_DRIVER_CAPABILITIES=compute,utility PATH=
 WORKDIR /
 USER 1654:1654
 EXPOSE 7400 7401 7402 7403 7404
-ENTRYPOINT ["/app/divco-server"]
+ENTRYPOINT ["/app/divco", "serve", "--no-restart"]

@@ -53,8 +53,7 @@ def real_images(options, sweep, samples):
     file = options.results / f"{sweep}-real-{samples}.json"
     if not file.exists():
         checkpoint = max((options.results / sweep / "trials/0/checkpoints").iterdir())
-        server = pathlib.Path(options.divco).with_name("divco-server")
-        answer = subprocess.run([server, "evaluate", checkpoint, "--real", "--samples", str(samples), "--output", "json"], stdout=subprocess.PIPE, check=True)
+        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--output", "json"], stdout=subprocess.PIPE, check=True)
         file.write_bytes(answer.stdout)
     return json.loads(file.read_text())["figures"]
 

@@ -27,7 +27,6 @@ internal static class CommandTree
             {
                 InitCommand.Folder,
                 InitCommand.File,
-                Arguments.ServerPath,
             }.WithAction(invoke, InitCommand.RunAsync),
             new Command("run", "Train a sweep on this machine, without a running cluster.")
             {
@@ -41,12 +40,12 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.ServerPath,
             }.WithAction(invoke, RunCommand.RunAsync),
-            new Command("serve", "Start a server in the foreground. Other options are passed to divco-server.")
+            new ServerCommand("serve", "Start a server, which trains trials on its devices and serves the API.")
             {
+                ServeCommand.NoRestart,
+                ServeCommand.PrintConfig,
                 Arguments.ServerPath,
-            }
-                .AllowingExtraArguments()
-                .WithAction(invoke, ServeCommand.RunAsync),
+            }.WithAction(invoke, ServeCommand.RunAsync),
             new Command(
                 "board",
                 "Show sweeps in a browser, from a server or from a results folder copied from another machine."
@@ -171,45 +170,41 @@ internal static class CommandTree
             new Command("generate", "Generate images from a checkpoint, as PNG files and one overview picture.")
             {
                 Arguments.Checkpoint,
-                CheckpointOptions.Input,
-                CheckpointOptions.From,
-                CheckpointOptions.Condition,
-                CheckpointOptions.Count,
-                CheckpointOptions.Latent,
-                CheckpointOptions.Seed,
-                CheckpointOptions.Split,
-                CheckpointOptions.Dataset,
-                CheckpointOptions.Directory,
+                GenerateCommand.Input,
+                GenerateCommand.From,
+                GenerateCommand.Condition,
+                GenerateCommand.Count,
+                GenerateCommand.Latent,
+                GenerateCommand.Seed,
+                GenerateCommand.Part,
+                Arguments.Dataset,
+                Arguments.OutputDirectory,
                 Arguments.Results,
-                Arguments.ServerPath,
-            }.WithAction(invoke, CheckpointUse.GenerateAsync),
+            }.WithAction(invoke, GenerateCommand.RunAsync),
             new Command(
                 "export",
                 "Export the networks of a checkpoint for PyTorch and model hubs. For ONNX, run 'python -m divco.onnx' on the folder."
             )
             {
                 Arguments.Checkpoint,
-                CheckpointOptions.Directory,
+                Arguments.OutputDirectory,
                 Arguments.Results,
-                Arguments.ServerPath,
-            }.WithAction(invoke, CheckpointUse.ExportAsync),
+            }.WithAction(invoke, ExportCommand.RunAsync),
             new Command("evaluate", "Compare generated images with the test images of the dataset.")
             {
                 Arguments.Checkpoint,
-                CheckpointOptions.Samples,
-                CheckpointOptions.Features,
-                CheckpointOptions.Perceptual,
-                CheckpointOptions.Metrics,
-                CheckpointOptions.Seed,
-                CheckpointOptions.Real,
-                CheckpointOptions.Dataset,
+                EvaluateCommand.Samples,
+                EvaluateCommand.Features,
+                EvaluateCommand.Perceptual,
+                EvaluateCommand.Metrics,
+                EvaluateCommand.Seed,
+                EvaluateCommand.Real,
+                Arguments.Dataset,
                 Arguments.Results,
-                Arguments.ServerPath,
-            }.WithAction(invoke, CheckpointUse.EvaluateAsync),
+            }.WithAction(invoke, EvaluateCommand.RunAsync),
             new Command("devices", "List the devices of a cluster and the trials that use them.")
             {
                 Arguments.Here,
-                Arguments.ServerPath,
             }.WithAction(invoke, DeviceCommands.ListAsync),
             new Command(
                 "verify",
@@ -243,16 +238,13 @@ internal static class CommandTree
                 Arguments.TokenDays,
                 Arguments.TokenFile,
             }.WithAction(invoke, TokenCommand.RunAsync),
-            new Command(
+            new ServerCommand(
                 "restore",
                 "Rebuild lost records from the results folder. Takes the options of divco serve, such as --results and --redis."
             )
             {
                 RestoreCommand.DryRun,
-                Arguments.ServerPath,
-            }
-                .AllowingExtraArguments()
-                .WithAction(invoke, RestoreCommand.RunAsync),
+            }.WithAction(invoke, RestoreCommand.RunAsync),
             new Command("completion", "Print a shell completion script. To load it: source <(divco completion bash)")
             {
                 Arguments.Shell,
@@ -269,7 +261,6 @@ internal static class CommandTree
                 PlanCommand.Devices,
                 Arguments.Workers,
                 Arguments.Results,
-                Arguments.ServerPath,
             }.WithAction(invoke, PlanCommand.RunAsync),
             new Command("explain", "Explain a field of a sweep file: its purpose, allowed values and default.")
             {
@@ -279,13 +270,25 @@ internal static class CommandTree
                 "schema",
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
+            NetworkCheck.CreateTestCommand(invoke),
+            NetworkCheck.CreateCompareCommand(invoke),
         };
 
     public static Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel) =>
         RunAsync(Parse(Build(new Invocation(terminal)), args), terminal, cancel);
 
-    public static ParseResult Parse(Command root, string[] args) =>
-        root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+    public static ParseResult Parse(Command root, string[] args)
+    {
+        var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null };
+        var parsed = root.Parse(args, configuration);
+        if (parsed.CommandResult.Command is not ServerCommand command)
+        {
+            return parsed;
+        }
+
+        command.AddSettings();
+        return root.Parse(args, configuration);
+    }
 
     /// <summary>Returns the errors of a command line. If it names no command, also prints the help, except with <c>--output json</c>.</summary>
     private static IEnumerable<string> FindErrors(ParseResult parsed, Terminal terminal)

@@ -1,11 +1,24 @@
 using System.Runtime.InteropServices;
 using DivCo.Cli;
+using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 
-// Set the environment variables of the memory allocator, which the servers inherit. A server without these variables has to restart itself.
-AllocatorSettings.SetForChildren();
+// Commands that compute need the settings of the memory allocator, and their servers inherit them. Look at the words instead of parsing them twice:
+// a needless restart does no harm.
+if (Array.Exists(args, word => word is "run" or "serve" or "verify" or "plan" or "generate" or "evaluate"))
+{
+    AllocatorSettings.RestartIfMissing();
+}
+
+var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
+var parsed = CommandTree.Parse(CommandTree.Build(new Invocation(terminal)), args);
+if (parsed.GetResult(ServeCommand.NoRestart) is { Implicit: false })
+{
+    // This process is a server, which handles signals and sends traces itself.
+    return (int)await CommandTree.RunAsync(parsed, terminal, CancellationToken.None);
+}
 
 // The first signal shuts the command down cleanly. A second signal kills divco immediately; its servers notice that and exit too.
 using var cancel = new CancellationTokenSource();
@@ -20,9 +33,4 @@ using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Cancel
 using var hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, Cancel);
 
 using var trace = CommandTrace.Start();
-return (int)
-    await CommandTree.RunAsync(
-        args,
-        new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected),
-        cancel.Token
-    );
+return (int)await CommandTree.RunAsync(parsed, terminal, cancel.Token);

@@ -83,7 +83,7 @@ internal static class RootHelp
     /// <summary>Returns the command that the user probably meant. Null if no command is similar.</summary>
     public static string? Suggest(string word, RootCommand root) =>
         _meant.GetValueOrDefault(word.ToLowerInvariant())
-        ?? NearestKey.Find(word, root.Subcommands.Select(command => command.Name));
+        ?? NearestKey.Find(word, root.Subcommands.Where(command => !command.Hidden).Select(command => command.Name));
 
     /// <summary>Sorts the commands in the standard help text into groups. In that text, a long description continues on the next lines.</summary>
     internal static string FormatGroups(string help)

@@ -23,15 +23,6 @@ public static class AllocatorSettings
     /// <summary>True if this process started with a value for each variable, ours or the user's.</summary>
     public static bool AreSet => Variables.Keys.All(name => Environment.GetEnvironmentVariable(name) is not null);
 
-    /// <summary>Adds the missing variables to the environment of all processes that this one starts.</summary>
-    public static void SetForChildren()
-    {
-        foreach (var (name, value) in Variables)
-        {
-            Environment.SetEnvironmentVariable(name, Environment.GetEnvironmentVariable(name) ?? value);
-        }
-    }
-
     /// <summary>
     /// Restarts this program with the missing variables, in the same process. Call it first in <c>Main</c>, because it ends all threads and
     /// loses their work. Returns if nothing is missing, or if the program can't be restarted.

@@ -1,6 +1,6 @@
 namespace DivCo.Protocol;
 
-/// <summary>Exit codes of divco-server that tell its supervisor what to do.</summary>
+/// <summary>Exit codes of a server that tell its supervisor what to do.</summary>
 public static class ServerExitCode
 {
     /// <summary>

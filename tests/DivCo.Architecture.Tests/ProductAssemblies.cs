@@ -11,8 +11,8 @@ internal static class ProductAssemblies
             Assembly.Load("DivCo.Protocol"),
             Assembly.Load("DivCo.Collectives"),
             Assembly.Load("DivCo.Training"),
-            Assembly.Load("divco-board"),
-            Assembly.Load("divco-server"),
+            Assembly.Load("DivCo.Board"),
+            Assembly.Load("DivCo.Cluster"),
             Assembly.Load("divco")
         )
         .Build();

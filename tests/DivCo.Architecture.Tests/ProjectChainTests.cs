@@ -5,7 +5,7 @@ namespace DivCo.Architecture.Tests;
 
 /// <summary>
 /// References between projects. DivCo.Cluster references DivCo.Training, which references DivCo.Collectives, which references DivCo.Protocol.
-/// DivCo.Cli and DivCo.Board reference DivCo.Training for the rules of sweep files. DivCo.Cluster also references the board that it serves.
+/// DivCo.Board references DivCo.Training for the rules of sweep files. DivCo.Cluster also references the board that it serves.
 /// </summary>
 public sealed class ProjectChainTests
 {
@@ -15,7 +15,7 @@ public sealed class ProjectChainTests
     [InlineData("DivCo.Training", "DivCo.Collectives")]
     [InlineData("DivCo.Cluster", "DivCo.Board DivCo.Training")]
     [InlineData("DivCo.Board", "DivCo.Training")]
-    [InlineData("DivCo.Cli", "DivCo.Training")]
+    [InlineData("DivCo.Cli", "DivCo.Cluster")]
     public void A_project_references_the_next_of_the_chain_and_no_other(string project, string next)
     {
         var references = XDocument
@@ -30,19 +30,15 @@ public sealed class ProjectChainTests
     [InlineData("DivCo.Protocol")]
     [InlineData("DivCo.Collectives", "DivCo.Protocol")]
     [InlineData("DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]
-    [InlineData("divco-board", "DivCo.Training", "DivCo.Protocol")]
-    [InlineData("divco-server", "divco-board", "DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]
-    [InlineData("divco", "DivCo.Training", "DivCo.Protocol")]
+    [InlineData("DivCo.Board", "DivCo.Training", "DivCo.Protocol")]
+    [InlineData("DivCo.Cluster", "DivCo.Board", "DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]
     public void A_compiled_project_uses_only_the_allowed_projects(string assembly, params string[] allowed)
     {
         var ours = Assembly
             .Load(assembly)
             .GetReferencedAssemblies()
             .Select(reference => reference.Name!)
-            .Where(name =>
-                name.StartsWith("DivCo.", StringComparison.Ordinal)
-                || name is "divco" or "divco-server" or "divco-board"
-            );
+            .Where(name => name.StartsWith("DivCo.", StringComparison.Ordinal) || name is "divco");
         Assert.Empty(ours.Except(allowed));
     }
 }

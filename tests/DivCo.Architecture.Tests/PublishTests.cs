@@ -7,10 +7,10 @@ namespace DivCo.Architecture.Tests;
 public sealed class PublishTests
 {
     [Fact]
-    public async Task The_server_can_be_published_without_duplicate_files()
+    public async Task The_program_can_be_published_without_duplicate_files()
     {
         var (exitCode, output) = await Msbuild.Run(
-            Repository.PathOf("src/DivCo.Cluster/DivCo.Cluster.csproj"),
+            Repository.PathOf("src/DivCo.Cli/DivCo.Cli.csproj"),
             "-t:ComputeResolvedFilesToPublishList",
             "-getItem:ResolvedFileToPublish",
             "-p:RuntimeIdentifier=linux-x64",

@@ -22,12 +22,11 @@ public sealed class VocabularyTests
     [InlineData("DivCo.Training", Grains)]
     [InlineData("DivCo.Training", Web)]
     [InlineData("DivCo.Training", Calls)]
-    [InlineData("divco-server", Torch)]
-    [InlineData("divco-server", TensorMaths)]
-    [InlineData("divco-board", Servers)]
-    [InlineData("divco-board", Grains)]
-    [InlineData("divco-board", Torch)]
-    [InlineData("divco", Servers)]
+    [InlineData("DivCo.Cluster", Torch)]
+    [InlineData("DivCo.Cluster", TensorMaths)]
+    [InlineData("DivCo.Board", Servers)]
+    [InlineData("DivCo.Board", Grains)]
+    [InlineData("DivCo.Board", Torch)]
     [InlineData("divco", Grains)]
     [InlineData("divco", Torch)]
     [InlineData("divco", Web)]
@@ -45,7 +44,7 @@ public sealed class VocabularyTests
             "DivCo.Collectives.Shards.TreeNode",
             "DivCo.Collectives.Shards.ReductionTree`1",
         ];
-        var users = TypesOf("divco-server")
+        var users = TypesOf("DivCo.Cluster")
             .Where(type => type.Dependencies.Any(d => reduction.Contains(d.Target.FullName)));
         Assert.Empty(users.Select(type => type.FullName));
     }

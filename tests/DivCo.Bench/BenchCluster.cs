@@ -29,7 +29,6 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
     private int _rounds;
 
     public static async Task<BenchCluster> StartAsync(
-        string executable,
         string path,
         DeviceChoice machine,
         int workers,
@@ -46,7 +45,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
                 .Select(
                     (devices, i) =>
                         new LocalServerOptions(
-                            executable,
+                            Executable: null,
                             $"silo-{i}",
                             folder.Path,
                             $"{devices}",

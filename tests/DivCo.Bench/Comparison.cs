@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
@@ -57,10 +56,8 @@ internal sealed class Comparison(
             return null;
         }
 
-        var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
         var machine = await LocalMachine.ResolveDevicesAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
-            executable,
             terminal,
             cancel
         );
@@ -81,7 +78,6 @@ internal sealed class Comparison(
             }
 
             var cluster = await BenchCluster.StartAsync(
-                executable,
                 Path.Combine(folder.Path, "results"),
                 machine,
                 workers.Max(),

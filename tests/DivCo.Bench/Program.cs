@@ -69,7 +69,6 @@ internal static class Program
                 VerifyArguments.Devices,
                 BenchOptions.Steps,
                 BenchOptions.Repeats,
-                Arguments.ServerPath,
             }.WithAction(invoke, StepBench.RunAsync),
             new Command(
                 "scaling",
@@ -82,7 +81,6 @@ internal static class Program
                 BenchOptions.Processes,
                 BenchOptions.Steps,
                 BenchOptions.Repeats,
-                Arguments.ServerPath,
             }.WithAction(invoke, ScalingBench.RunAsync),
             new Command(
                 "checkpoint",
@@ -103,7 +101,6 @@ internal static class Program
                 BenchOptions.Slots,
                 BenchOptions.Reports,
                 BenchOptions.Kills,
-                Arguments.ServerPath,
             }.WithAction(invoke, SweepBench.RunAsync),
             new Command(RankCommand.Name, "Used by 'divco-bench allreduce': runs one of its processes.")
             {

@@ -4,7 +4,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol.V1;
 using Grpc.Core;
@@ -43,7 +42,7 @@ internal static class SweepBench
         using var temporary = new BenchFolder();
         using var folder = new ResultsFolder(Path.Combine(temporary.Path, "results"));
         var server = new LocalServerOptions(
-            ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath)),
+            Executable: null,
             Silo,
             folder.Path,
             $"sim:{slots}",

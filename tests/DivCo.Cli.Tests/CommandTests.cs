@@ -152,7 +152,6 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(2, "run", "VALID", "--devices", "tpu")]
     [InlineData(2, "run", "VALID", "--devices", "2")]
     [InlineData(2, "run", "VALID", "--devices", "cpu:1")]
-    [InlineData(2, "run", "VALID", "--server-path", "/nowhere/divco-server")]
     [InlineData(2, "run", "VALID", "--processes", "many")]
     [InlineData(3, "get", "other")]
     [InlineData(3, "get", "demo/7")]

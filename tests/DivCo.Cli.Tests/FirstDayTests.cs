@@ -16,11 +16,12 @@ public sealed class FirstDayTests : IDisposable
     public void Every_command_is_in_one_group_of_the_help()
     {
         var root = CommandTree.Build(new Invocation(new Terminal(TextWriter.Null, TextWriter.Null, false)));
+        var shown = root.Subcommands.Where(command => !command.Hidden).ToList();
         Assert.Equal(
-            root.Subcommands.Select(command => command.Name).Order(),
+            shown.Select(command => command.Name).Order(),
             RootHelp.Groups.SelectMany(group => group.Commands).Order()
         );
-        Assert.All(root.Subcommands, command => Assert.Equal(command.Name, RootHelp.Suggest(command.Name, root)));
+        Assert.All(shown, command => Assert.Equal(command.Name, RootHelp.Suggest(command.Name, root)));
     }
 
     [Fact]
@@ -78,25 +79,11 @@ public sealed class FirstDayTests : IDisposable
     [Fact]
     public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
     {
-        var photos = Directory.CreateDirectory(Path.Combine(_folder, "My Photos")).FullName;
-        var server = Path.Combine(_folder, "server");
+        var photos = Photos.Write(Path.Combine(_folder, "My Photos"));
         var file = Path.Combine(_folder, "sweep.yaml");
-        await System.IO.File.WriteAllTextAsync(
-            server,
-            """
-            #!/bin/sh
-            case $1 in
-              guess) echo '{"task": "class_conditional", "subfolders": false, "images": 48, "held_back": 0}';;
-              images) cat > /dev/null; echo "48 images to train on";;
-            esac
-            """,
-            TestContext.Current.CancellationToken
-        );
-        System.IO.File.SetUnixFileMode(server, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        string[] init = ["init", photos, "--file", file, "--server-path", server];
+        string[] init = ["init", photos, "--file", file];
         var call = await Divco.RunAsync(init);
         Assert.Equal((0, ""), (call.Code, call.Error));
-        Assert.StartsWith("48 images to train on\nwrote ", call.Out, StringComparison.Ordinal);
         var spec = SweepFile.Read(file).Spec;
         Assert.Equal(("my-photos", photos), (spec.Name, spec.Trial.Dataset.Path));
         Assert.Contains("path: \"My Photos\"", System.IO.File.ReadAllText(file), StringComparison.Ordinal);

@@ -1,12 +1,11 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Checks of an image folder before a server starts. A script replaces divco-server.</summary>
+/// <summary>Checks of an image folder before a server starts.</summary>
 public sealed class ImageCheckTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-images-").FullName;
@@ -20,10 +19,10 @@ public sealed class ImageCheckTests : IDisposable
     {
         Directory.CreateDirectory(Path.Combine(_folder, "photos"));
         Write("photos");
-        var server = Server("""[ "$1" = images ] && { echo "divco: 48 of 48 files cannot be used" >&2; exit 1; }""");
-        var run = await Divco.RunAsync("run", Sweep, "--server-path", server, "--results", $"{_folder}/results");
-        Assert.Equal((2, "divco: 48 of 48 files cannot be used\n"), (run.Code, run.Error));
-        Assert.Equal(["images"], File.ReadAllLines($"{_folder}/calls"));
+        var validate = await Divco.RunAsync("validate", Sweep);
+        var run = await Divco.RunAsync("run", Sweep, "--results", $"{_folder}/results");
+        Assert.Equal((2, 2, validate.Error), (validate.Code, run.Code, run.Error));
+        Assert.Contains($"{_folder}/photos", run.Error, StringComparison.Ordinal);
         Assert.False(Directory.Exists($"{_folder}/results"));
     }
 
@@ -59,10 +58,10 @@ public sealed class ImageCheckTests : IDisposable
     /// the trials.
     /// </summary>
     [Theory]
-    [InlineData("d.pt2", "steps: 20", "images", "networks")]
-    [InlineData("absent.pt2", "steps: 20", "images", "networks --test-only")]
-    [InlineData("absent.pt2", "setps: 20", "networks --test-only")]
-    public async Task All_errors_are_shown_at_once(string discriminator, string steps, params string[] checks)
+    [InlineData("d.pt2", "steps: 20", true)]
+    [InlineData("absent.pt2", "steps: 20", true)]
+    [InlineData("absent.pt2", "setps: 20", false)]
+    public async Task All_errors_are_shown_at_once(string discriminator, string steps, bool areImagesChecked)
     {
         Directory.CreateDirectory(Path.Combine(_folder, "photos"));
         Array.ForEach(["g.pt2", "d.pt2"], file => File.WriteAllText(Path.Combine(_folder, file), ""));
@@ -70,22 +69,12 @@ public sealed class ImageCheckTests : IDisposable
             "photos",
             more: $"model: {{ generator: g.pt2, discriminator: {discriminator}, latent_dim: 10 }}\n    {steps}"
         );
-        var server = Server(
-            """
-            cat > /dev/null
-            case $1 in
-              networks) echo '[{"field": "trial.model.generator", "message": "g.pt2 is broken", "is_error": true}]';;
-              images) echo "divco: 48 of 48 files cannot be used" >&2; exit 1;;
-            esac
-            """
-        );
-        var run = await Divco.RunAsync("run", Sweep, "--server-path", server);
+        var run = await Divco.RunAsync("run", Sweep);
         Assert.Equal(2, run.Code);
-        Assert.Equal(checks, File.ReadAllLines($"{_folder}/calls").Select(call => call.Trim()).Order());
         Assert.Contains($"{Sweep}:8:", run.Error, StringComparison.Ordinal);
-        Assert.Contains("trial.model.generator: g.pt2 is broken", run.Error, StringComparison.Ordinal);
+        Assert.Contains("trial.model.generator: g.pt2", run.Error, StringComparison.Ordinal);
         Assert.Equal(discriminator == "absent.pt2", run.Error.Contains("there is no file", StringComparison.Ordinal));
-        Assert.Equal(checks.Contains("images"), run.Error.Contains("48 of 48 files", StringComparison.Ordinal));
+        Assert.Equal(areImagesChecked, run.Error.Contains($"{_folder}/photos", StringComparison.Ordinal));
         Assert.Equal(
             steps.StartsWith('s') && steps[1] == 'e',
             run.Error.Contains("did you mean steps?", StringComparison.Ordinal)
@@ -97,43 +86,21 @@ public sealed class ImageCheckTests : IDisposable
     {
         foreach (var name in (string[])["a", "b"])
         {
-            Directory.CreateDirectory(Path.Combine(_folder, name));
+            Photos.Write(Path.Combine(_folder, name));
         }
 
         Write("a", parameters: "{dataset.path: {values: [a, b]}}");
-        var output = new StringWriter();
         var (code, _) = await ImageCheck.RunAsync(
             SweepDefaults.Apply(SweepFile.Read(Sweep).Spec),
-            new Terminal(output, output, live: false),
+            new Terminal(TextWriter.Null, TextWriter.Null, live: false),
             TestContext.Current.CancellationToken,
-            preview: Path.Combine(_folder, "x-preview.png"),
-            server: Server("""while [ "$1" != --preview ]; do shift; done; echo "drew $2" """)
+            preview: Path.Combine(_folder, "x-preview.png")
         );
         Assert.Equal(ExitCode.Ok, code);
         Assert.Equal(
-            ["drew x-preview.png", "drew x-preview-1.png"],
-            output
-                .ToString()
-                .Split('\n')
-                .Where(line => line.StartsWith("drew", StringComparison.Ordinal))
-                .Select(line => line.Replace($"{_folder}/", "", StringComparison.Ordinal))
+            ["x-preview-1.png", "x-preview.png"],
+            Directory.GetFiles(_folder, "*.png").Select(Path.GetFileName).Order()
         );
-    }
-
-    [Theory]
-    [InlineData("fashion-mnist", true, false)]
-    [InlineData("fashion-mnist", false, true)]
-    [InlineData("modes", true, true)]
-    public async Task Validate_needs_the_files_of_a_data_set_with_a_name(string name, bool withNamed, bool passes)
-    {
-        var (code, _) = await ImageCheck.RunAsync(
-            new SweepSpec { Trial = new TrialSpec { Dataset = new DatasetSpec { Name = name } } },
-            new Terminal(TextWriter.Null, TextWriter.Null, live: false),
-            TestContext.Current.CancellationToken,
-            server: Server("exit 1"),
-            withNamed: withNamed
-        );
-        Assert.Equal(passes ? ExitCode.Ok : ExitCode.Usage, code);
     }
 
     /// <summary>The default data set depends on the task, so a spec with defaults doesn't name one.</summary>
@@ -201,13 +168,5 @@ public sealed class ImageCheckTests : IDisposable
                 {{more}}
             """
         );
-    }
-
-    private string Server(string body)
-    {
-        var path = Path.Combine(_folder, "server");
-        File.WriteAllText(path, $"#!/bin/sh\necho \"$*\" >> {_folder}/calls\n{body}\n");
-        File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        return path;
     }
 }

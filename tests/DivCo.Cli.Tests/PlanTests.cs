@@ -44,27 +44,16 @@ public sealed class PlanTests : IDisposable
     [Fact]
     public async Task A_plan_counts_on_the_devices_that_a_run_would_take()
     {
-        Write("tau: {distribution: uniform, min: 0.1, max: 1}", maxTrials: 1000);
-        var server = Path.Combine(_folder, "server");
-        await File.WriteAllTextAsync(
-            server,
-            """
-            #!/bin/sh
-            case $1 in
-              devices) echo '{"gpus": [], "gpus_unusable": null}';;
-              measure) cat > /dev/null; echo '{"step_seconds": 1, "steps": 5, "device": "CPU thread"}';;
-            esac
-            """,
-            TestContext.Current.CancellationToken
+        Write(
+            "tau: {distribution: uniform, min: 0.1, max: 1}",
+            maxTrials: 1000,
+            "batch_size: 4, model: {width: 4}, steps: 3"
         );
-        File.SetUnixFileMode(server, UnixFileMode.UserRead | UnixFileMode.UserExecute);
         var call = await Divco.RunAsync(
             "plan",
             Sweep,
             "--results",
             _folder,
-            "--server-path",
-            server,
             "--server",
             "http://127.0.0.1:1",
             "--output",

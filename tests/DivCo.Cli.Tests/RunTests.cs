@@ -8,7 +8,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>The command divco run with real processes. A script replaces divco-server, and the canned cluster answers its API.</summary>
+/// <summary>The command divco run with real processes. A script replaces the server, and the canned cluster answers its API.</summary>
 [SupportedOSPlatform("linux")]
 public sealed class RunTests : IAsyncLifetime
 {
@@ -242,33 +242,13 @@ public sealed class RunTests : IAsyncLifetime
         Assert.Empty(_cluster.Calls);
     }
 
-    [Theory]
-    [InlineData(
-        "0",
-        """{"gpus": [], "gpus_unusable": "no GPU"}""",
-        "cuda:0: no GPU. To train without GPUs, use --devices cpu"
-    )]
-    [InlineData(
-        "0,2",
-        """{"gpus": [{}, {}], "gpus_unusable": null}""",
-        "cuda:0,2: there is no cuda:2; this machine has cuda:0,1"
-    )]
-    public async Task A_missing_GPU_is_reported_before_a_server_starts(string devices, string found, string error)
-    {
-        File.WriteAllText(Path.Combine(_folder, "devices.json"), found);
-        var call = await RunAsync(TestContext.Current.CancellationToken, "--devices", devices);
-
-        Assert.Equal((2, $"divco: --devices {error}\n"), (call.Code, call.Error));
-        Assert.False(Directory.Exists(Results));
-    }
-
     [Fact]
-    public async Task A_missing_data_set_is_reported_before_a_server_starts()
+    public async Task A_missing_GPU_is_reported_before_a_server_starts()
     {
-        File.WriteAllText(Path.Combine(_folder, "missing"), "there is no fashion-mnist");
-        var call = await RunAsync(TestContext.Current.CancellationToken);
+        var call = await RunAsync(TestContext.Current.CancellationToken, "--devices", "cuda:63");
 
-        Assert.Equal((2, "there is no fashion-mnist\n"), (call.Code, call.Error));
+        Assert.Equal(2, call.Code);
+        Assert.StartsWith("divco: --devices cuda:63: ", call.Error, StringComparison.Ordinal);
         Assert.False(Directory.Exists(Results));
     }
 
@@ -386,7 +366,7 @@ public sealed class RunTests : IAsyncLifetime
         var server = Process.Start(
             new ProcessStartInfo(
                 "/bin/sh",
-                ["-c", "exec 3<&0; read line <&3", "divco-server", "--parent-pid", $"{parent}"]
+                ["-c", "exec 3<&0; read line <&3", "--no-restart", "--parent-pid", $"{parent}"]
             )
             {
                 RedirectStandardInput = true,
@@ -419,10 +399,6 @@ public sealed class RunTests : IAsyncLifetime
             $"""
             #!/bin/sh
             folder={_folder}; api={_cluster.Address}
-            case $1 in
-              images) [ -f "$folder/missing" ] || exit 0; cat "$folder/missing" >&2; exit 1;;
-              devices) cat "$folder/devices.json"; exit;;
-            esac
             while [ $# -gt 0 ]; do
               case $1 in --name) name=$2;; --devices) devices=$2;; --ready-file) ready=$2;; --parent-pid) parent=$2;; esac
               shift 2

@@ -2,7 +2,7 @@ using DivCo.Protocol;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Tests how <c>divco serve</c> supervises its server. A script replaces divco-server.</summary>
+/// <summary>Tests how <c>divco serve</c> supervises its server. A script replaces the server.</summary>
 public sealed class ServeTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-serve-").FullName;

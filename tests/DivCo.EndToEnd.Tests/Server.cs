@@ -65,8 +65,9 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
         string[] place = node is null ? [] : ["--listen", node.Address, "--insecure"];
         _process = scenario.Start(
             name,
-            Installation.Server,
+            Installation.Divco,
             [
+                .. Installation.Serve,
                 "--name",
                 name,
                 .. scenario.ServersFindRecords ? (string[])[] : ["--data", scenario.Data],

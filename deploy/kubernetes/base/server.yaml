@@ -20,7 +20,7 @@ spec:
       containers:
         - name: server
           imagePullPolicy: IfNotPresent
-          command: [/app/divco-server]
+          command: [/app/divco, serve, --no-restart]
           env:
             - name: POD_IP
               valueFrom:

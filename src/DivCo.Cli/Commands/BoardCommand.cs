@@ -1,15 +1,15 @@
 using System.CommandLine;
+using DivCo.Board;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using Grpc.Core;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary>
 /// <c>divco board</c>: shows sweeps in a browser. If a server runs on this machine, it already serves the pages, so the command only prints their
-/// address. Otherwise, the program divco-board serves the pages of a remote cluster or of a results folder, until Ctrl-C.
+/// address. Otherwise, it serves the pages of a remote cluster or of a results folder, until Ctrl-C.
 /// </summary>
 internal static class BoardCommand
 {
@@ -21,7 +21,7 @@ internal static class BoardCommand
             terminal.WriteInfo(
                 $"showing the results in {Display.FormatPath(folder)}, without a server; press Ctrl-C to quit"
             );
-            return await ShowAsync(["--results", folder], terminal, cancel);
+            return await ShowAsync(connection.Calls, folder, terminal, cancel);
         }
 
         if (connection.Address.IsLoopback)
@@ -43,30 +43,16 @@ internal static class BoardCommand
             return ExitCode.Ok;
         }
 
-        // Don't pass the token on the command line, where every user of this machine could read it. divco-board reads DIVCO_TOKEN itself.
-        var authority = arguments.GetValue(Arguments.Authority);
-        return await ShowAsync(
-            ["--server", $"{connection.Address}", .. authority is { Length: > 0 } ? ["--ca", authority] : (string[])[]],
-            terminal,
-            cancel
-        );
+        return await ShowAsync(connection.Calls, "", terminal, cancel);
     }
 
     private static async Task<ExitCode> ShowAsync(
-        IEnumerable<string> options,
+        CallInvoker api,
+        string folder,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        var program = Path.Combine(AppContext.BaseDirectory, "divco-board");
-        if (!File.Exists(program))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{program} not found; it comes with the build and the release archive"
-            );
-        }
-
         if (IsOutputAFile(terminal))
         {
             throw new CommandException(
@@ -75,7 +61,8 @@ internal static class BoardCommand
             );
         }
 
-        return await ForegroundProcess.RunAsync(program, [.. options], cancel);
+        await LocalBoard.RunAsync(api, folder, terminal.WriteInfo, cancel);
+        return ExitCode.Ok;
     }
 
     /// <summary>Returns whether the output goes to a file, which others may read later. Only files can seek, terminals and pipes can't.</summary>

@@ -37,7 +37,7 @@ internal static class CertsCommand
                 $"for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf("api", "crt")} and api.key; valid until {silo.NotAfter.ToUniversalTime():u}"
             );
             terminal.WriteInfo(
-                $"start servers with: divco-server --tls {folder.Path} ...; clients need: export DIVCO_CA={folder.PathOf("ca", "crt")}"
+                $"start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={folder.PathOf("ca", "crt")}"
             );
             if (terminal.Json)
             {

@@ -44,10 +44,6 @@ internal static class CommandLineErrors
     private static List<string> FindErrors(ParseResult parsed)
     {
         var command = parsed.CommandResult;
-        if (!command.Command.TreatUnmatchedTokensAsErrors)
-        {
-            return [.. parsed.Errors.Select(error => error.Message)];
-        }
 
         // Look for unknown options first. For 'divco run --gpus 2 sweep.yaml', the parser would take '--gpus' for the file, and complain about the '2'.
         List<string> given =

@@ -112,7 +112,7 @@ internal static class DeleteCommand
     {
         const string name = "silo-0";
         var server = new LocalServerOptions(
-            ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath)),
+            arguments.GetValue(Arguments.ServerPath),
             name,
             folder.Path,
             "cpu:0",

@@ -15,11 +15,7 @@ internal static class DeviceCommands
     {
         if (arguments.GetValue(Arguments.Here))
         {
-            return await ForegroundProcess.RunAsync(
-                ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath)),
-                ["devices", "--try", "--output", terminal.Json ? "json" : "text"],
-                cancel
-            );
+            return await Computation.RunAsync(() => MachineReport.Write(terminal), cancel);
         }
 
         using var connection = SweepCommands.Connect(arguments);

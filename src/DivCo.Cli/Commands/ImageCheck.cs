@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
@@ -38,7 +37,6 @@ internal static class ImageCheck
     /// </summary>
     /// <param name="spec">A sweep without errors.</param>
     /// <param name="preview">Draws the first images into this PNG file. Null for no picture.</param>
-    /// <param name="server">Path of divco-server. Null to use the one next to divco.</param>
     /// <param name="withNamed">
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
@@ -47,12 +45,12 @@ internal static class ImageCheck
         Terminal terminal,
         CancellationToken cancel,
         string? preview = null,
-        string? server = null,
         bool withNamed = false
     )
     {
         var found = new JsonArray();
         var code = ExitCode.Ok;
+        var needsTest = spec.Metrics.Append(spec.Metric).Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
         var trials = SelectTrials(SweepDefaults.Apply(spec))
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
@@ -60,47 +58,37 @@ internal static class ImageCheck
             .ToList();
         foreach (var (number, trial) in trials.Index())
         {
-            var isFolder = trial.Dataset.Name == KnownDataset.ImageFolder;
-            var path = isFolder ? trial.Dataset.Path : trial.Dataset.Name;
-            var isHere = !isFolder || DatasetPaths.Exists(path);
-            if (!isHere || (server ?? ServerExecutable.Locate(null)) is not { } executable)
+            if (trial.Dataset.Name == KnownDataset.ImageFolder && !DatasetPaths.Exists(trial.Dataset.Path))
             {
                 terminal.WriteInfo(
-                    isHere
-                        ? $"{path} was not checked, because divco-server is not installed on this machine"
-                        : $"warning: the images in '{path}' were not checked, because this machine doesn't have them; each server needs this folder below its DIVCO_DATA"
+                    $"warning: the images in '{trial.Dataset.Path}' were not checked, because this machine doesn't have them; each server needs this folder below its DIVCO_DATA"
                 );
                 continue;
             }
 
-            var output = new StringWriter();
-            List<string> options = terminal.Json ? ["--output", "json"] : [];
-            if (spec.Metrics.Append(spec.Metric).Any(metric => MetricNames.IsEvaluated(metric?.Name ?? "")))
-            {
-                options.Add("--needs-test");
-            }
-
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
+            ImageReport? report;
+            try
+            {
+                report = await Task.Run(() => ImageReport.Create(trial, needsTest, picture), cancel).WaitAsync(cancel);
+            }
+            catch (Exception e) when (Invocation.IsExpected(e))
+            {
+                Invocation.WriteErrors(e, terminal);
+                code = ExitCode.Usage;
+                continue;
+            }
+
+            if (report is not null)
+            {
+                found.Add(report.Json);
+                if (!terminal.Json)
+                {
+                    terminal.Out.WriteLine(string.Join('\n', report.Lines));
+                }
+            }
+
             if (picture is not null)
-            {
-                options.AddRange(["--preview", picture]);
-            }
-
-            var end = await OfflineServer.RunAsync(
-                executable,
-                ["images", .. options],
-                SweepJson.Message(trial)!.ToJsonString(),
-                terminal.Json ? output.WriteLine : terminal.Out.WriteLine,
-                terminal.RelayError,
-                cancel
-            );
-            code = end == ExitCode.Ok ? code : ExitCode.Usage;
-            if (terminal.Json && end == ExitCode.Ok && output.ToString() is { Length: > 0 } answer)
-            {
-                found.Add(JsonNode.Parse(answer));
-            }
-
-            if (picture is not null && end == ExitCode.Ok)
             {
                 terminal.WriteInfo($"preview of the first training images: {Display.FormatPath(picture)}");
             }
@@ -110,19 +98,13 @@ internal static class ImageCheck
     }
 
     /// <summary>Checks the images for <c>divco run</c>. After 30 s, stops and reports success, because the servers check all images anyway.</summary>
-    /// <param name="server">Path of divco-server.</param>
-    public static async Task<ExitCode> RunBrieflyAsync(
-        SweepSpec spec,
-        string server,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    public static async Task<ExitCode> RunBrieflyAsync(SweepSpec spec, Terminal terminal, CancellationToken cancel)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         timeout.CancelAfter(_timeout);
         try
         {
-            var (code, _) = await RunAsync(spec, terminal, timeout.Token, server: server, withNamed: true);
+            var (code, _) = await RunAsync(spec, terminal, timeout.Token, withNamed: true);
             return code;
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)

@@ -2,11 +2,12 @@ using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -43,30 +44,16 @@ internal static class InitCommand
             );
         }
 
-        var server = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
-        var answer = new StringWriter();
-        var end = await OfflineServer.RunAsync(
-            server,
-            ["guess", folder],
-            input: null,
-            answer.WriteLine,
-            terminal.RelayError,
-            cancel
-        );
-        if (end != ExitCode.Ok)
-        {
-            return ExitCode.Usage;
-        }
-
-        var guess = JsonNode.Parse(answer.ToString())!;
+        var guess = await GuessAsync(folder, cancel);
+        var task = DatasetKinds.TaskOf(guess.Kind);
         var text = FirstSweep.Write(
             name,
             PathFrom(Path.GetDirectoryName(file)!, folder),
-            (string)guess["task"]!,
-            (int)guess["images"]!,
-            (int)guess["held_back"]!,
-            (bool)guess["subfolders"]!,
-            hasGpus: await LocalMachine.HasGpusAsync(server, terminal, cancel) == true
+            task,
+            guess.Images,
+            guess.HeldBack,
+            guess.Subfolders,
+            hasGpus: await LocalMachine.HasGpusAsync(terminal, cancel)
         );
         var sweep = SweepFile.Parse(file, text);
         if (sweep.Errors is [var error, ..])
@@ -77,7 +64,7 @@ internal static class InitCommand
             );
         }
 
-        var (code, images) = await ImageCheck.RunAsync(sweep.Spec, terminal, cancel, server: server);
+        var (code, images) = await ImageCheck.RunAsync(sweep.Spec, terminal, cancel);
         if (code != ExitCode.Ok)
         {
             return code;
@@ -93,12 +80,24 @@ internal static class InitCommand
         var shown = Display.FormatPath(file);
         terminal.Out.WriteLine(
             $"""
-            wrote {shown}: {Purpose((string)guess["task"]!)}
+            wrote {shown}: {Purpose(task)}
               {Display.Program} validate {shown} --preview   shows the first training images
               {Display.Program} run {shown}                  trains on this machine
             """
         );
         return ExitCode.Ok;
+    }
+
+    private static async Task<FolderGuess> GuessAsync(string folder, CancellationToken cancel)
+    {
+        try
+        {
+            return await Task.Run(() => FolderGuess.Create(folder), cancel).WaitAsync(cancel);
+        }
+        catch (DatasetException e)
+        {
+            throw new CommandException(ExitCode.Usage, e.Message.Split('\n'));
+        }
     }
 
     private static string Purpose(string task) =>

@@ -3,6 +3,13 @@ using System.CommandLine.Parsing;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Training;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Tasks.Exported;
+using DivCo.Training.Torch;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -36,7 +43,7 @@ internal sealed class Invocation(Terminal terminal)
         }
         catch (CommandException failure)
         {
-            terminal.WriteError(failure.Message);
+            failure.Errors.ToList().ForEach(terminal.WriteError);
             return failure.Code;
         }
         catch (Exception end)
@@ -50,13 +57,31 @@ internal sealed class Invocation(Terminal terminal)
         {
             return RpcFailure.Explain(failure, arguments.GetValue(Arguments.Server), terminal);
         }
-        catch (Exception failure)
-            when (failure is IOException or UnauthorizedAccessException or System.ComponentModel.Win32Exception)
+        catch (Exception failure) when (IsExpected(failure))
         {
-            terminal.WriteError(failure.Message);
+            WriteErrors(failure, terminal);
             return ExitCode.Failed;
         }
     }
+
+    /// <summary>Returns true if an exception isn't a bug, so that its message is meant for the user.</summary>
+    public static bool IsExpected(Exception failure) =>
+        failure
+            is IOException
+                or UnauthorizedAccessException
+                or System.ComponentModel.Win32Exception
+                or TimeoutException
+                or CheckpointException
+                or DatasetException
+                or DivergedException
+                or EvaluationException
+                or ExportedNetworkException
+                or TorchUnusableException
+                or TrainingConfigException;
+
+    /// <summary>Writes each line of an exception's message as an error.</summary>
+    public static void WriteErrors(Exception failure, Terminal terminal) =>
+        Array.ForEach(failure.Message.Split('\n'), terminal.WriteError);
 }
 
 internal static class CommandExtensions
@@ -64,12 +89,6 @@ internal static class CommandExtensions
     public static Command WithAction(this Command command, Invocation invoke, Invocation.CommandAction action)
     {
         command.SetAction((arguments, cancel) => invoke.RunAsync(action, arguments, cancel));
-        return command;
-    }
-
-    public static Command AllowingExtraArguments(this Command command)
-    {
-        command.TreatUnmatchedTokensAsErrors = false;
         return command;
     }
 

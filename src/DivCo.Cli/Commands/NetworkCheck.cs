@@ -1,63 +1,94 @@
-using System.Text.Json.Nodes;
-using DivCo.Cli.LocalCluster;
+using System.CommandLine;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Commands;
 using DivCo.Protocol;
 using DivCo.Training.Rules;
+using DivCo.Protocol.V1;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// Checks a sweep's custom networks. For this, divco-server loads their files, and tests whether they fit the trials' settings, such as the image size.
-/// <c>divco validate</c> and <c>divco run</c> use this class, so they accept the same networks.
+/// Checks a sweep's custom networks: tests their files, and whether they fit the trials' settings, such as the image size. <c>divco validate</c>,
+/// <c>plan</c> and <c>run</c> use this class, so they accept the same networks.
 /// </summary>
 internal static class NetworkCheck
 {
-    /// <param name="serverPath">Path of divco-server. Null to use the one next to divco.</param>
     /// <returns>The sweep file. Its errors and warnings now include those of the networks.</returns>
-    public static async Task<SweepFile> RunAsync(SweepFile file, string? serverPath, CancellationToken cancel)
+    public static async Task<SweepFile> RunAsync(SweepFile file, CancellationToken cancel)
     {
-        if (!NetworkFields.ValuesIn(file.Spec).Any(network => !NetworkFields.IsHash(network.Value)))
+        var networks = NetworkFields.ValuesIn(file.Spec).ToLookup(network => NetworkFields.IsHash(network.Value));
+        if (!networks[false].Any())
         {
             return file;
         }
 
-        if (ServerExecutable.Locate(serverPath) is not { } executable)
+        try
         {
-            var reason = "custom networks were not checked, because divco-server is not installed on this machine";
-            return file.With([], [new Violation("trial.model", reason)]);
+            _ = TorchInstallation.Current;
+        }
+        catch (TorchUnusableException e)
+        {
+            return file.With([], [new Violation("trial.model", $"custom networks were not checked: {e.Message}")]);
         }
 
-        List<string> output = [],
-            errors = [];
-        // If the file has other errors, its settings can't be used. Then test the networks without the settings, so that the user sees all errors at
-        // once.
-        var isValid = file.Errors.Count == 0;
-        var end = await OfflineServer.RunAsync(
-            executable,
-            isValid ? ["networks"] : ["networks", "--test-only"],
-            SweepJson
-                .Message(isValid ? SweepDefaults.Apply(file.Spec) : NetworkFields.KeepOnlyNetworks(file.Spec))!
-                .ToJsonString(),
-            output.Add,
-            errors.Add,
-            cancel
-        );
-        if (end != ExitCode.Ok)
+        // Networks with a hash are on a server, which checks them itself. Skip fields that already have an error, such as a missing file.
+        var unusable = networks[true].Select(network => network.Value).ToHashSet();
+        List<NetworkFinding> found = [];
+        foreach (var (field, path) in networks[false].Where(one => file.Errors.All(error => error.Field != one.Field)))
         {
-            var reason = $"can't check the custom networks: {string.Join(' ', errors)}";
-            return file.With([new Violation("trial.model", reason)], []);
-        }
+            var (error, remark) = await NetworkTest.RunAsync(path, cancel);
+            var start = Path.GetFileName(path);
+            if (error is not null)
+            {
+                unusable.Add(path);
+                start += " cannot be trained";
+            }
 
-        var found = JsonNode
-            .Parse(string.Concat(output))!
-            .AsArray()
-            .ToLookup(
-                one => one!["is_error"]!.GetValue<bool>(),
-                one => new Violation(one!["field"]!.GetValue<string>(), one["message"]!.GetValue<string>())
+            var lines = (error ?? remark).Split(
+                '\n',
+                StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries
             );
-        // Skip fields that already have an error, for example because their file is missing.
-        var known = file.Errors.Select(error => error.Field).ToHashSet();
-        return file.With(found[true].Where(error => !known.Contains(error.Field)), found[false]);
+            found.AddRange(lines.Select(line => new NetworkFinding(field, $"{start}: {line}", error is not null)));
+        }
+
+        // If the file has other errors, its settings can't be used. The user still sees the errors of the tests above.
+        if (file.Errors.Count == 0)
+        {
+            var (misfits, failure) = await NetworkComparison.RunAsync(
+                SweepDefaults.Apply(file.Spec),
+                unusable,
+                dataRoot: null,
+                cancel
+            );
+            found.AddRange(
+                failure is null ? misfits : [new("trial.model", $"can't check the custom networks: {failure}", true)]
+            );
+        }
+
+        var violations = found.ToLookup(one => one.IsError, one => new Violation(one.Field, one.Message));
+        return file.With(violations[true], violations[false]);
+    }
+
+    public static Command CreateTestCommand(Invocation invoke) =>
+        CreateChildCommand(NetworkTest.Command, invoke, files => files.SelectMany(NetworkTest.RunHere));
+
+    public static Command CreateCompareCommand(Invocation invoke) =>
+        CreateChildCommand(NetworkComparison.Command, invoke, unusable =>
+            NetworkComparison.RunHere(SweepSpec.Parser.ParseFrom(Console.OpenStandardInput()), [.. unusable])
+        );
+
+    /// <summary>Creates a hidden command for a child process, which takes networks and prints lines.</summary>
+    private static Command CreateChildCommand(string name, Invocation invoke, Func<string[], IEnumerable<string>> run)
+    {
+        var networks = new Argument<string[]>("networks") { Arity = ArgumentArity.ZeroOrMore };
+        var command = new Command(name, "Used by divco itself, to try networks in a separate process.") { networks };
+        command.Hidden = true;
+        return command.WithAction(invoke, (arguments, terminal, _) =>
+        {
+            run(arguments.GetValue(networks) ?? []).ToList().ForEach(terminal.Out.WriteLine);
+            return Task.FromResult(ExitCode.Ok);
+        });
     }
 }

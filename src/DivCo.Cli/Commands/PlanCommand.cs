@@ -10,7 +10,6 @@ using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
-using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -18,8 +17,6 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco plan</c>: estimates the cost of a sweep. Uses the speed of similar trials that were trained earlier, or trains a few steps now.</summary>
 internal static class PlanCommand
 {
-    private static readonly JsonFormatter _json = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
-
     public static readonly Option<int> Devices = Arguments.Count(
         "--devices",
         "Number of devices for the sweep (default: those that 'divco run' would use on this machine)",
@@ -29,18 +26,17 @@ internal static class PlanCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var file = SpecInput.Load(arguments);
+        var file = await NetworkCheck.RunAsync(SpecInput.Load(arguments), cancel);
         if (SpecInput.Read(file, terminal) is null)
         {
             return ExitCode.Usage;
         }
 
         var spec = SweepDefaults.Apply(DatasetPaths.Resolved(file));
-        var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
-            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, executable, terminal, cancel);
+            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel);
             devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
@@ -53,7 +49,7 @@ internal static class PlanCommand
         }
 
         var recorded = await FindRecordedCostAsync(spec, arguments, cancel);
-        var measured = await MeasureAsync(spec, executable, terminal, cancel);
+        var measured = await MeasureAsync(spec, terminal, cancel);
         if ((recorded ?? measured?.Cost) is not { } cost)
         {
             throw new CommandException(
@@ -62,12 +58,12 @@ internal static class PlanCommand
             );
         }
 
-        var advice = await LocalMachine.RecommendAsync(spec, executable, terminal, cancel);
+        var advice = await LocalMachine.RecommendAsync(spec, terminal, cancel);
         Show(SweepCost.Estimate(spec, devices, cost), measured, advice, terminal);
         if (
             !terminal.Json
             && SpeedAdvice.Instructions is { } instructions
-            && await LocalMachine.HasGpusAsync(executable, terminal, cancel) is false
+            && !await LocalMachine.HasGpusAsync(terminal, cancel)
         )
         {
             terminal.Out.WriteLine(instructions);
@@ -78,7 +74,7 @@ internal static class PlanCommand
 
     private static void Show(
         SweepCost plan,
-        Measurement? measured,
+        StepMeasurement? measured,
         IReadOnlyList<SpeedAdvice> advice,
         Terminal terminal
     )
@@ -166,9 +162,8 @@ internal static class PlanCommand
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
-    private static async Task<Measurement?> MeasureAsync(
+    private static async Task<StepMeasurement?> MeasureAsync(
         SweepSpec spec,
-        string executable,
         Terminal terminal,
         CancellationToken cancel
     )
@@ -180,41 +175,20 @@ internal static class PlanCommand
                 new SearchResults(spec.Seed, 0, [], []),
                 new Draws(spec.Seed, 0, "search")
             );
-        var answer = "";
-        var code = await OfflineServer.RunAsync(
-            executable,
-            ["measure"],
-            _json.Format(SweepDefaults.Resolve(spec, first.Parameters)),
-            line => answer = line,
-            terminal.RelayError,
-            cancel
-        );
-        return code == ExitCode.Ok ? Measurement.Read(answer) : null;
+        var trial = SweepDefaults.Resolve(spec, first.Parameters);
+        try
+        {
+            return await Computation.RunAsync(() => StepMeasurement.Run(trial, cancel), cancel);
+        }
+        catch (Exception e) when (Invocation.IsExpected(e))
+        {
+            Invocation.WriteErrors(e, terminal);
+            return null;
+        }
     }
 
     private static string FormatSize(long? bytes) =>
         bytes is not { } known ? "unknown"
         : known >= 1e9 ? string.Create(CultureInfo.InvariantCulture, $"{known / 1e9:0.#} GB")
         : string.Create(CultureInfo.InvariantCulture, $"{known / 1e6:0} MB");
-
-    /// <summary>Results of <c>divco-server measure</c>, which trains a few steps.</summary>
-    private sealed record Measurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
-    {
-        public static Measurement Read(string json)
-        {
-            var answer = JsonNode.Parse(json)!;
-            var seconds = (double)answer["step_seconds"]!;
-            return new Measurement(
-                new TrialCost(
-                    seconds,
-                    string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"a step takes {seconds:G3} s, measured just now over {answer["steps"]} steps of the first trial on one {answer["device"]}; evaluations are not included"
-                    )
-                ),
-                (long?)answer["memory_bytes"],
-                (long?)answer["checkpoint_bytes"]
-            );
-        }
-    }
 }

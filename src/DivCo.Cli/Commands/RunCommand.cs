@@ -20,7 +20,7 @@ internal static class RunCommand
     {
         // 1. Check the sweep, the images and the devices before starting a server.
         var written = SpecInput.Load(arguments);
-        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.ServerPath), cancel);
+        var file = await NetworkCheck.RunAsync(written, cancel);
         var given = SpecInput.Read(file, terminal);
         if (!written.HasUsableDataset)
         {
@@ -28,8 +28,7 @@ internal static class RunCommand
         }
 
         // Check the images even if the networks have errors, to show all errors at once.
-        var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
-        var imageCheckCode = await ImageCheck.RunBrieflyAsync(written.Spec, executable, terminal, cancel);
+        var imageCheckCode = await ImageCheck.RunBrieflyAsync(written.Spec, terminal, cancel);
         if (given is not { } spec || imageCheckCode != ExitCode.Ok)
         {
             return ExitCode.Usage;
@@ -42,7 +41,6 @@ internal static class RunCommand
             arguments.GetValue(Arguments.Devices),
             complete,
             processes,
-            executable,
             terminal,
             cancel
         );
@@ -60,7 +58,7 @@ internal static class RunCommand
         var options = devices.Select(
             (each, i) =>
                 new LocalServerOptions(
-                    executable,
+                    arguments.GetValue(Arguments.ServerPath),
                     $"silo-{i}",
                     folder.Path,
                     $"{each}",
@@ -171,12 +169,11 @@ internal static class RunCommand
         DeviceChoice? given,
         SweepSpec complete,
         int processes,
-        string executable,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        var machine = await LocalMachine.ResolveDevicesAsync(given ?? DeviceChoice.All, executable, terminal, cancel);
+        var machine = await LocalMachine.ResolveDevicesAsync(given ?? DeviceChoice.All, terminal, cancel);
         if (given is { IsDefinite: true })
         {
             return [.. Enumerable.Repeat(given, processes)];

@@ -3,26 +3,61 @@ using System.Diagnostics;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Commands;
+using DivCo.Cluster.Server;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// <c>divco serve</c>: runs divco-server in the foreground, and passes on its options and its exit code. With a special exit code, the server asks to
-/// be started again.
-/// </summary>
+/// <summary><c>divco serve</c>: runs a server in the foreground.</summary>
 internal static class ServeCommand
 {
+    public static readonly Option<bool> NoRestart = new(ServerProcess.NoRestart)
+    {
+        Description =
+            $"If only a new process can continue, exit with code {ServerExitCode.Restart} instead of starting one; for systemd and Kubernetes",
+    };
+
+    public static readonly Option<bool> PrintConfig = new("--print-config")
+    {
+        Description = "Show every setting and where it comes from, and exit",
+    };
+
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var server = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
+        if (arguments.GetValue(PrintConfig))
+        {
+            var configuration = ServerCommand.Configure(arguments);
+            terminal.Out.WriteLine(configuration.Print());
+            _ = ServerCommand.Resolve(configuration, isForHere: false);
+            return ExitCode.Ok;
+        }
+
+        if (!arguments.GetValue(NoRestart))
+        {
+            return await SuperviseAsync(arguments, terminal, cancel);
+        }
+
+        var options = ServerCommand.Resolve(ServerCommand.Configure(arguments), isForHere: true);
+        return (ExitCode)await Server.Run(options, cancel);
+    }
+
+    /// <summary>Runs the server in a child process, and starts it again whenever its exit code asks for that.</summary>
+    private static async Task<ExitCode> SuperviseAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var server = arguments.GetValue(Arguments.ServerPath) ?? ChildProcess.Program;
+        var typed = arguments.Tokens.Select(token => token.Value);
         var clock = Stopwatch.StartNew();
         List<TimeSpan> restarts = [];
         while (true)
         {
             var code = await ForegroundProcess.RunAsync(
                 server,
-                [.. arguments.UnmatchedTokens, "--parent-pid", $"{Environment.ProcessId}"],
+                [.. typed, NoRestart.Name, "--parent-pid", $"{Environment.ProcessId}"],
                 cancel
             );
             restarts.Add(clock.Elapsed);

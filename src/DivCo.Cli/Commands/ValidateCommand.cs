@@ -21,7 +21,7 @@ internal static class ValidateCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var written = SpecInput.Load(arguments);
-        var file = await NetworkCheck.RunAsync(written, serverPath: null, cancel);
+        var file = await NetworkCheck.RunAsync(written, cancel);
         if (!terminal.Json)
         {
             SpecInput.Read(file, terminal);
@@ -54,9 +54,7 @@ internal static class ValidateCommand
                     ["images"] = images,
                     ["recommended"] = complete is null
                         ? null
-                        : AdviceToJson(
-                            await LocalMachine.RecommendAsync(complete, ServerExecutable.Locate(null), terminal, cancel)
-                        ),
+                        : AdviceToJson(await LocalMachine.RecommendAsync(complete, terminal, cancel)),
                 }
             );
             return code;
@@ -67,9 +65,7 @@ internal static class ValidateCommand
             return code;
         }
 
-        foreach (
-            var advice in await LocalMachine.RecommendAsync(complete, ServerExecutable.Locate(null), terminal, cancel)
-        )
+        foreach (var advice in await LocalMachine.RecommendAsync(complete, terminal, cancel))
         {
             terminal.Out.WriteLine($"{advice}");
         }

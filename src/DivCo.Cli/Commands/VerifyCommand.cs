@@ -44,10 +44,8 @@ internal static class VerifyCommand
             return ExitCode.Usage;
         }
 
-        var executable = ServerExecutable.Find(arguments.GetValue(Arguments.ServerPath));
         var machine = await LocalMachine.ResolveDevicesAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
-            executable,
             terminal,
             cancel
         );
@@ -58,16 +56,7 @@ internal static class VerifyCommand
             arguments.GetValue(VerifyArguments.Keep)
         );
 
-        // 2. Test whether the kernels always compute the same bits. Then train one run after the other, because parallel runs would slow each other down.
-        terminal.WriteInfo(
-            $"testing whether the kernels of {complete.Trial.Task} always compute the same bits, with the image and layer sizes of {spec.Name}"
-        );
-        var probe = await DeviceProbe.RunAsync(
-            executable,
-            complete.Trial,
-            machine.Take(Math.Clamp(counts.Max(), 2, MaxProbed)),
-            cancel
-        );
+        // 2. Train one run after the other, because parallel runs would slow each other down.
         var results = new List<VerifiedRun>();
         foreach (var run in runs)
         {
@@ -76,7 +65,7 @@ internal static class VerifyCommand
                 await new VerificationRun(
                     run,
                     VerifyPlan.SpecFor(spec, run),
-                    executable,
+                    arguments.GetValue(Arguments.ServerPath),
                     machine,
                     folder.Path,
                     terminal
@@ -85,7 +74,17 @@ internal static class VerifyCommand
             terminal.WriteInfo($"  weights_sha256 {results[^1].WeightsSha256}");
         }
 
-        // 3. Compare the runs.
+        // 3. Test whether the kernels always compute the same bits. Do this last, because this process then keeps memory of the GPU.
+        terminal.WriteInfo(
+            $"testing whether the kernels of {complete.Trial.Task} always compute the same bits, with the image and layer sizes of {spec.Name}"
+        );
+        var probe = await DeviceProbe.RunAsync(
+            complete.Trial,
+            machine.Take(Math.Clamp(counts.Max(), 2, MaxProbed)),
+            cancel
+        );
+
+        // 4. Compare the runs.
         var differing = RunComparison.FindDifferences(results);
         terminal.WriteReport(probe, results, differing);
         if (folder.Kept)

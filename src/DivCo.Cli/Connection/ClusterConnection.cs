@@ -31,6 +31,7 @@ internal sealed class ClusterConnection : IDisposable
             KeepAlivePingTimeout = TimeSpan.FromSeconds(5),
             KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
             UseProxy = false,
+            EnableMultipleHttp2Connections = true, // each open page of 'divco board' has a stream
         };
         handler.SslOptions = credentials.CreateTlsOptions() ?? handler.SslOptions;
         _channel = GrpcChannel.ForAddress(
@@ -42,11 +43,7 @@ internal sealed class ClusterConnection : IDisposable
                 MaxReceiveMessageSize = 64 * 1024 * 1024,
             }
         );
-        var calls = credentials.For(address).Authorize(_channel.CreateCallInvoker(), address);
-        Sweeps = new(calls);
-        Checkpoints = new(calls);
-        Cluster = new(calls);
-        Networks = new(calls);
+        Calls = credentials.For(address).Authorize(_channel.CreateCallInvoker(), address);
     }
 
     /// <summary>Answers calls from a results folder.</summary>
@@ -54,11 +51,7 @@ internal sealed class ClusterConnection : IDisposable
     public ClusterConnection(string folder, Uri address)
     {
         (Address, Folder) = (address, folder);
-        var results = new ResultsReader(folder);
-        Sweeps = new(results);
-        Checkpoints = new(results);
-        Cluster = new(results);
-        Networks = new(results);
+        Calls = new ResultsReader(folder);
     }
 
     public Uri Address { get; }
@@ -70,13 +63,15 @@ internal sealed class ClusterConnection : IDisposable
 
     public bool IsFolder => Folder is not null;
 
-    public SweepService.SweepServiceClient Sweeps { get; }
+    public CallInvoker Calls { get; }
 
-    public CheckpointService.CheckpointServiceClient Checkpoints { get; }
+    public SweepService.SweepServiceClient Sweeps => new(Calls);
 
-    public ClusterService.ClusterServiceClient Cluster { get; }
+    public CheckpointService.CheckpointServiceClient Checkpoints => new(Calls);
 
-    public NetworkService.NetworkServiceClient Networks { get; }
+    public ClusterService.ClusterServiceClient Cluster => new(Calls);
+
+    public NetworkService.NetworkServiceClient Networks => new(Calls);
 
     /// <summary>Returns options for a call that must finish within 30 s.</summary>
     public static CallOptions WithDeadline(CancellationToken cancel) => WithDeadline(_callTimeout, cancel);

@@ -4,7 +4,7 @@ using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
-/// <summary>Runs another program of DivCo in the foreground, so that it reads from and writes to the same terminal.</summary>
+/// <summary>Runs a server in the foreground, so that it reads from and writes to the same terminal.</summary>
 internal static class ForegroundProcess
 {
     /// <summary>Runs the program and returns its exit code. When cancelled, sends SIGTERM. Kills the program if it takes longer than a server may.</summary>

@@ -66,7 +66,7 @@ internal static class LeftoverServers
         {
             var id = int.Parse(File.ReadAllText(file), NumberStyles.None, CultureInfo.InvariantCulture);
             var words = Encoding.UTF8.GetString(File.ReadAllBytes($"/proc/{id}/cmdline")).Split('\0');
-            if (!words.Any(word => Path.GetFileName(word).StartsWith("divco-server", StringComparison.Ordinal)))
+            if (!words.Contains(ServerProcess.NoRestart))
             {
                 return null;
             }

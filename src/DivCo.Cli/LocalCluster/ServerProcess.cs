@@ -3,12 +3,14 @@ using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Commands;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
+/// <param name="Executable">For tests: the program to start. Null for divco itself.</param>
 internal sealed record LocalServerOptions(
-    string Executable,
+    string? Executable,
     string Name,
     string ResultsFolder,
     string Devices,
@@ -32,11 +34,14 @@ internal sealed class ServerEndedException(string message, int exitCode) : Excep
 }
 
 /// <summary>
-/// A process of divco-server, which writes its output to a log file. It exits when divco exits. Ctrl-C doesn't reach it, so that divco can first stop the
+/// The process of a server, which writes its output to a log file. It exits when divco exits. Ctrl-C doesn't reach it, so that divco can first stop the
 /// sweep.
 /// </summary>
 internal sealed class ServerProcess : IDisposable
 {
+    /// <summary>The option with which <c>divco serve</c> is a server itself, instead of supervising one.</summary>
+    public const string NoRestart = "--no-restart";
+
     // A shell sends the server's output to the log file, so that the log is complete even if divco is killed. With exec, the server replaces the shell.
     // With setsid, the server doesn't get the terminal's Ctrl-C.
     private const string Launch =
@@ -69,7 +74,9 @@ internal sealed class ServerProcess : IDisposable
             Launch,
             "divco",
             options.LogFile,
-            options.Executable,
+            options.Executable ?? ChildProcess.Program,
+            "serve",
+            NoRestart,
             "--name",
             options.Name,
             "--results",
@@ -205,44 +212,4 @@ internal static class Signals
     [DllImport("libc", EntryPoint = "kill")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static extern int Kill(int processId, int signal);
-}
-
-/// <summary>
-/// Finds the program divco-server. Uses the path that the user gave. Without one, uses the path in DIVCO_SERVER_PATH. If this variable isn't set,
-/// looks in the folder of divco.
-/// </summary>
-internal static class ServerExecutable
-{
-    private const string Name = "divco-server";
-
-    /// <summary>Returns the path of divco-server. Null if only divco is installed, which is enough to use a remote cluster.</summary>
-    public static string? Locate(string? given)
-    {
-        try
-        {
-            return Find(given);
-        }
-        catch (CommandException)
-        {
-            return null;
-        }
-    }
-
-    /// <summary>Returns the path of divco-server.</summary>
-    /// <exception cref="CommandException">There is no divco-server at this path. The message contains the path.</exception>
-    public static string Find(string? given)
-    {
-        var (path, source) =
-            given is { Length: > 0 } ? (given, "--server-path")
-            : Environment.GetEnvironmentVariable("DIVCO_SERVER_PATH") is { Length: > 0 } named
-                ? (named, "DIVCO_SERVER_PATH")
-            : (
-                Path.Combine(AppContext.BaseDirectory, Name),
-                "next to divco; install the release archive, or set --server-path or DIVCO_SERVER_PATH"
-            );
-        path = Directory.Exists(path) ? Path.Combine(path, Name) : path;
-        return File.Exists(path)
-            ? Path.GetFullPath(path)
-            : throw new CommandException(ExitCode.Usage, $"{Name} not found at {path} ({source})");
-    }
 }

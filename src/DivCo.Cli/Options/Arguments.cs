@@ -192,8 +192,20 @@ internal static class Arguments
 
     public static readonly Option<string?> ServerPath = new("--server-path")
     {
-        Description = "Path of divco-server (default: DIVCO_SERVER_PATH, then the one next to divco)",
-        HelpName = "file",
+        Description = "For tests: the program to start as a server (default: divco itself)",
+        Hidden = true,
+    };
+
+    public static readonly Option<string?> Dataset = new("--dataset")
+    {
+        Description = "Folder of the images that the trial was trained on (default: where its sweep has them)",
+        HelpName = "folder",
+    };
+
+    public static readonly Option<string?> OutputDirectory = new("--output-dir")
+    {
+        Description = "Output folder, new or empty (default: named after the command)",
+        HelpName = "folder",
     };
 
     public static readonly Option<string> To = new("--to")
@@ -304,6 +316,41 @@ internal static class Arguments
                 return fallback;
             },
             DefaultValueFactory = fallback == 0 ? null : _ => fallback,
+        };
+
+    internal static Option<ulong?> Seed(string description) =>
+        new("--seed")
+        {
+            Description = description,
+            HelpName = "seed",
+            CustomParser = result =>
+            {
+                if (!ulong.TryParse(result.Tokens.Single().Value, out var seed))
+                {
+                    result.AddError($"--seed {result.Tokens.Single().Value}: must be a whole number, 0 or more");
+                }
+
+                return seed;
+            },
+        };
+
+    /// <summary>Creates an option whose value is one of two words. The first is the default.</summary>
+    internal static Option<string> Either(string name, string description, string usual, string other) =>
+        new(name)
+        {
+            Description = description,
+            HelpName = $"{usual}|{other}",
+            DefaultValueFactory = _ => usual,
+            Validators =
+            {
+                result =>
+                {
+                    if (result.Tokens is [{ Value: var value }] && value != usual && value != other)
+                    {
+                        result.AddError($"{name} {value}: must be {usual} or {other}");
+                    }
+                },
+            },
         };
 
     private static Argument<string> Checked(

@@ -61,7 +61,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
 
     public void WriteError(string line) => RelayError($"{Prefix}{line}");
 
-    /// <summary>Writes an error line without adding the prefix "divco: ", for example because divco-server has already added it.</summary>
+    /// <summary>Writes an error line without adding the prefix "divco: ", for example because it starts with the name of a file.</summary>
     public void RelayError(string line)
     {
         _errors.Add(line.StartsWith(Prefix, StringComparison.Ordinal) ? line[Prefix.Length..] : line);

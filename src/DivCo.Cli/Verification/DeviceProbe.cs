@@ -1,8 +1,10 @@
-using System.Diagnostics;
-using System.Text.Json;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Verification;
 
@@ -18,40 +20,38 @@ internal sealed record DeviceProbe(
     IReadOnlyList<string> AlignmentDependent
 )
 {
+    private const int Repetitions = 2;
+
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(15);
 
-    /// <summary>
-    /// Tests all kinds of kernels with the sizes of a trial, such as its image size. For sizes that the search chooses, uses the server's
-    /// defaults.
-    /// </summary>
-    /// <exception cref="CommandException">The test failed or took more than 15 minutes. The message contains the errors of the test.</exception>
-    public static async Task<DeviceProbe> RunAsync(
-        string executable,
-        TrialSpec trial,
-        DeviceChoice devices,
-        CancellationToken cancel
-    )
+    /// <summary>Tests all kinds of kernels with the sizes of a trial, such as its image size. Assumes that all GPUs are like the first one.</summary>
+    /// <exception cref="CommandException">The devices are missing, or the test took more than 15 minutes.</exception>
+    public static async Task<DeviceProbe> RunAsync(TrialSpec trial, DeviceChoice choice, CancellationToken cancel)
     {
-        string[] arguments = ["probe", "--devices", $"{devices}", .. Sizes(trial)];
-        using var process = Process.Start(
-            new ProcessStartInfo(executable, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
-        )!;
+        var (devices, _, error) = DeviceSlot.FindOnThisMachine(choice);
+        if (error is not null)
+        {
+            throw new CommandException(ExitCode.Usage, $"--devices {choice}: {error}");
+        }
+
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         timeout.CancelAfter(_timeout);
+        var limit = timeout.Token;
         try
         {
-            var (output, error) = (
-                process.StandardOutput.ReadToEndAsync(timeout.Token),
-                process.StandardError.ReadToEndAsync(timeout.Token)
+            return Of(
+                await Computation.RunAsync(
+                    () =>
+                        KernelProbe.Run(
+                            ShapeOf(trial),
+                            LocalDevices.PlaceOf(devices[0]),
+                            devices.Count,
+                            Repetitions,
+                            limit
+                        ),
+                    limit
+                )
             );
-            await process.WaitForExitAsync(timeout.Token);
-            var (stdout, stderr) = (await output, await error);
-            return process.ExitCode == 0
-                ? Parse(stdout)
-                : throw new CommandException(
-                    ExitCode.Failed,
-                    $"the kernel test exited with code {process.ExitCode}: {stderr.Trim()}"
-                );
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
@@ -60,66 +60,37 @@ internal sealed record DeviceProbe(
                 $"the kernel test did not finish within {_timeout.TotalMinutes} minutes"
             );
         }
-        finally
-        {
-            process.Kill(entireProcessTree: true); // does nothing if the process has already exited
-        }
     }
 
-    internal static DeviceProbe Parse(string json)
+    internal static DeviceProbe Of(ProbeResult result)
     {
-        try
-        {
-            using var document = JsonDocument.Parse(json);
-            var kernels = document
-                .RootElement.GetProperty("kernels")
-                .EnumerateArray()
-                .Select(kernel =>
-                    (
-                        Name: kernel.GetProperty("name").GetString()!,
-                        Deterministic: kernel.GetProperty("deterministic").GetBoolean(),
-                        Differs: string.Join(
-                            ", ",
-                            kernel.GetProperty("differs").EnumerateArray().Select(condition => condition.GetString())
-                        )
-                    )
-                )
-                .ToList();
-            return new(
-                document.RootElement.GetProperty("hardware_class").GetString()!,
-                kernels.Count,
-                [
-                    .. kernels
-                        .Where(kernel => !kernel.Deterministic)
-                        .Select(kernel => $"{kernel.Name} ({kernel.Differs})"),
-                ],
-                [
-                    .. kernels
-                        .Where(kernel => kernel.Deterministic && kernel.Differs.Length > 0)
-                        .Select(kernel => kernel.Name),
-                ]
-            );
-        }
-        catch (Exception failure) when (failure is JsonException or KeyNotFoundException or InvalidOperationException)
-        {
-            throw new CommandException(
-                ExitCode.Failed,
-                $"the kernel test returned an invalid result: {failure.Message}"
-            );
-        }
+        var differing = result
+            .Kernels.Where(kernel => kernel.Differs.Count > 0)
+            .ToLookup(kernel => kernel.IsDeterministic);
+        return new(
+            result.HardwareClass,
+            result.Kernels.Count,
+            [
+                .. differing[false]
+                    .Select(kernel => $"{kernel.Kernel} ({string.Join(", ", kernel.Differs).ToLowerInvariant()})"),
+            ],
+            [.. differing[true].Select(kernel => kernel.Kernel)]
+        );
     }
 
-    private static IEnumerable<string> Sizes(TrialSpec trial)
+    /// <summary>Returns the sizes of a trial. For sizes that the search chooses, uses small ones.</summary>
+    private static ProbeShape ShapeOf(TrialSpec trial)
     {
         var rows = trial.HasBatchSize && trial.Shards.HasData ? trial.BatchSize / trial.Shards.Data : 0;
-        (string Option, int Size)[] sizes =
-        [
-            ("--image-size", trial.Model.ImageSize),
-            ("--channels", trial.Model.Channels),
-            ("--width", trial.Model.Width),
-            ("--feature-dim", trial.Model.FeatureDim),
-            ("--rows", rows),
-        ];
-        return sizes.Where(size => size.Size > 0).SelectMany(size => (string[])[size.Option, $"{size.Size}"]);
+        var model = trial.Model;
+        return new(
+            Or(model.ImageSize, 32),
+            Or(model.Channels, 1),
+            Or(model.Width, 16),
+            Or(model.FeatureDim, 128),
+            Or(rows, 16)
+        );
+
+        static int Or(int size, int fallback) => size > 0 ? size : fallback;
     }
 }

@@ -16,7 +16,7 @@ namespace DivCo.Cli.Verification;
 internal sealed class VerificationRun(
     PlannedRun plan,
     SweepSpec spec,
-    string executable,
+    string? executable,
     DeviceChoice machine,
     string root,
     Terminal terminal

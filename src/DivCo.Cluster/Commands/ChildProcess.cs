@@ -4,22 +4,25 @@ using DivCo.Training.Data;
 namespace DivCo.Cluster.Commands;
 
 /// <summary>
-/// Runner for divco-server commands in a separate process. libtorch aborts its process if it can't compile a network, and the caller must survive
+/// Runner for commands of divco in a separate process. libtorch aborts its process if it can't compile a network, and the caller must survive
 /// that.
 /// </summary>
 internal static class ChildProcess
 {
+    /// <summary>The path of divco.</summary>
+    public static string Program => Path.Combine(AppContext.BaseDirectory, "divco");
+
     /// <summary>Runs a command to its end. If the caller cancels, the process is killed.</summary>
-    /// <param name="input">Text that the command reads from standard input.</param>
+    /// <param name="input">Bytes that the command reads from standard input.</param>
     /// <param name="dataRoot">Folder of data sets. Null to use the folder of this process.</param>
     public static async Task<ChildResult> RunAsync(
         string[] arguments,
-        string input,
+        byte[] input,
         string? dataRoot,
         CancellationToken cancel
     )
     {
-        var start = new ProcessStartInfo(Path.Combine(AppContext.BaseDirectory, "divco-server"), arguments)
+        var start = new ProcessStartInfo(Program, arguments)
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -39,7 +42,7 @@ internal static class ChildProcess
             );
             try
             {
-                await process.StandardInput.WriteAsync(input.AsMemory(), cancel);
+                await process.StandardInput.BaseStream.WriteAsync(input, cancel);
                 process.StandardInput.Close();
             }
             catch (IOException)
@@ -57,4 +60,18 @@ internal static class ChildProcess
     }
 }
 
-internal sealed record ChildResult(int ExitCode, string Output, string Errors);
+internal sealed record ChildResult(int ExitCode, string Output, string Errors)
+{
+    /// <summary>Returns why the command failed: its own messages, or libtorch's output if libtorch aborted the process.</summary>
+    public string DescribeFailure()
+    {
+        const string Ours = "divco: ";
+        var lines = Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        var messages = lines
+            .Where(line => line.StartsWith(Ours, StringComparison.Ordinal))
+            .Select(line => line[Ours.Length..]);
+        return messages.Any()
+            ? string.Join('\n', messages)
+            : $"libtorch cannot compile it and ended with code {ExitCode}: {lines.FirstOrDefault(line => line.Length > 0 && !line.StartsWith("terminate called", StringComparison.Ordinal)) ?? "it gives no reason"}";
+    }
+}

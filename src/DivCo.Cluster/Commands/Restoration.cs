@@ -1,4 +1,3 @@
-using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
@@ -9,20 +8,18 @@ using Orleans.Configuration;
 namespace DivCo.Cluster.Commands;
 
 /// <summary>
-/// The implementation of <c>divco-server restore</c>: adds the sweeps that are in the results folder, but missing in the records (the
+/// The implementation of <c>divco restore</c>: adds the sweeps that are in the results folder, but missing in the records (the
 /// cluster's stored state). The command never changes sweeps that are in the records, so servers can keep running.
 /// </summary>
 internal static class Restoration
 {
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
-
     /// <param name="isDryRun">True to only show what would be done.</param>
-    /// <returns>0, or 1 if a sweep can't be restored.</returns>
     /// <exception cref="RedisException">Redis can't be used, or has the records of another results folder.</exception>
-    public static async Task<int> Run(ServerOptions options, bool isDryRun, bool isJson, CancellationToken cancellation)
+    public static async Task<List<RestoredSweep>> Run(
+        ServerOptions options,
+        bool isDryRun,
+        CancellationToken cancellation
+    )
     {
         List<RestoredSweep> sweeps = [];
         if (options.Redis is { } redis)
@@ -45,12 +42,7 @@ internal static class Restoration
             sweeps = await Restore(options, store is null ? null : new FolderJournal(store), isDryRun, cancellation);
         }
 
-        await Console.Out.WriteLineAsync(
-            isJson
-                ? JsonSerializer.Serialize(new { dry_run = isDryRun, sweeps }, _json)
-                : Describe(sweeps, options, isDryRun)
-        );
-        return sweeps.Any(sweep => sweep.Problem is not null) ? 1 : 0;
+        return sweeps;
     }
 
     /// <param name="journal">Null if there are no records yet.</param>
@@ -104,7 +96,7 @@ internal static class Restoration
         return new FolderStore(new FolderOptions { Path = options.Data });
     }
 
-    private static string Describe(List<RestoredSweep> sweeps, ServerOptions options, bool isDryRun)
+    public static string Describe(List<RestoredSweep> sweeps, ServerOptions options, bool isDryRun)
     {
         if (SweepResults.List(options.Results).Count == 0)
         {

@@ -44,7 +44,7 @@ internal sealed class NetworkService(ServerOptions options) : Protocol.V1.Networ
             await Receive(requestStream, partial, size, sha256, cancel);
             if (!File.Exists(path))
             {
-                var (problem, _) = await NetworkChecks.Run(() => CheckNetworkCommand.TryAsync(partial, cancel), cancel);
+                var (problem, _) = await NetworkChecks.Run(() => NetworkTest.RunAsync(partial, cancel), cancel);
                 if (problem is not null)
                 {
                     throw Refused(

@@ -19,7 +19,7 @@ internal static class Server
 
     /// <returns>
     /// The exit code: 0 after a clean stop, or 2 if the machine, the network or the storage can't be used. With exit code 2, a line on standard error
-    /// gives the reason.
+    /// gives the reason. 1 after any other error, which is printed with its stack trace.
     /// </returns>
     public static async Task<int> Run(ServerOptions options, CancellationToken cancellation)
     {
@@ -30,8 +30,13 @@ internal static class Server
         }
         catch (Exception e) when (FindEnvironmentError(e) is { } reason)
         {
-            await Console.Error.WriteLineAsync($"divco-server: {reason}");
+            await Console.Error.WriteLineAsync($"divco: {reason}");
             return 2;
+        }
+        catch (Exception e)
+        {
+            await Console.Error.WriteLineAsync($"divco: {e}");
+            return 1;
         }
     }
 

@@ -37,7 +37,7 @@ internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutd
     {
         await Task.Delay(limit);
         await Console.Error.WriteLineAsync(
-            $"divco-server: couldn't leave the cluster within {limit.TotalSeconds} s; ending anyway, the other servers will notice"
+            $"divco: couldn't leave the cluster within {limit.TotalSeconds} s; ending anyway, the other servers will notice"
         );
         Supervisor.Exit(0);
     }

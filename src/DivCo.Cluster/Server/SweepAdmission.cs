@@ -131,10 +131,12 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         limit.CancelAfter(timeout);
         try
         {
-            var found = await NetworkChecks.Run(
+            // If the comparison itself fails, the trials report the problems when they start.
+            var (found, _) = await NetworkChecks.Run(
                 () =>
-                    NetworksCommand.CompareAsync(
+                    NetworkComparison.RunAsync(
                         NetworkFields.ReplaceValues(spec, options.NetworkFile),
+                        unusable: [],
                         options.DataRoot,
                         limit.Token
                     ),

@@ -17,7 +17,7 @@ internal static partial class Supervisor
     public static void RequestRestart(string reason, bool canSave = true)
     {
         Console.Error.WriteLine(
-            $"divco-server: {reason.ReplaceLineEndings(" ")}; ending with exit code {ServerExitCode.Restart}, so that the supervisor starts it again"
+            $"divco: {reason.ReplaceLineEndings(" ")}; ending with exit code {ServerExitCode.Restart}, so that the supervisor starts it again"
         );
         if (canSave)
         {

@@ -93,26 +93,6 @@ public static class NetworkFields
             field == $"trial.{path}" || field.StartsWith($"parameters.{path}", StringComparison.Ordinal)
         );
 
-    /// <summary>Returns a copy of a spec that only has the fields that name networks.</summary>
-    public static SweepSpec KeepOnlyNetworks(SweepSpec spec)
-    {
-        var alone = new SweepSpec { Trial = new TrialSpec() };
-        foreach (var path in _paths)
-        {
-            if (spec.Trial is not null && ParameterPath.Get(spec.Trial, path) is string file)
-            {
-                ParameterPath.Set(alone.Trial, path, file);
-            }
-
-            if (spec.Parameters.TryGetValue(path, out var parameter))
-            {
-                alone.Parameters[path] = parameter.Clone();
-            }
-        }
-
-        return alone;
-    }
-
     /// <summary>Returns true if a value is a file's SHA-256, not its path.</summary>
     public static bool IsHash(string value) => value.Length == HashDigits && value.All(char.IsAsciiHexDigitLower);
 

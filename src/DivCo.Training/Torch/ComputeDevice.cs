@@ -60,7 +60,7 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
         }
 
         Console.Error.WriteLine(
-            $"divco-server: training on cuda:{number} pauses while checkpoints are copied, because its driver can't copy in the background: {refusal}"
+            $"divco: training on cuda:{number} pauses while checkpoints are copied, because its driver can't copy in the background: {refusal}"
         );
         return new ComputeDevice(device, gpu.HardwareClass);
     }

@@ -2,17 +2,23 @@ using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Cli.Tests.Spec;
+using DivCo.Cli.Verification;
 using DivCo.Protocol.V1;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests.Verification;
 
-/// <summary>The command divco verify with real processes. A script replaces divco-server, and the canned cluster answers its API.</summary>
+/// <summary>The command divco verify with real processes. A script replaces the server, and the canned cluster answers its API.</summary>
 [SupportedOSPlatform("linux")]
 [Trait("speed", "slow")]
 public sealed class VerifyTests : IAsyncLifetime
 {
-    private const string Steady =
-        """{"hardware_class":"cpu test","kernels":[{"name":"sum","deterministic":true,"differs":[]},{"name":"exp","deterministic":true,"differs":["misaligned"]}]}""";
+    /// <summary>A sweep with small layers, because the kernels are really tested.</summary>
+    private static string Small =>
+        SweepFileTests
+            .Valid.Replace("{width: 32}", "{width: 4, feature_dim: 4}", StringComparison.Ordinal)
+            .Replace("batch_size: 64", "batch_size: 8", StringComparison.Ordinal)
+            .Replace("fashion-mnist", "modes", StringComparison.Ordinal);
 
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
     private CannedCluster _cluster = null!;
@@ -25,8 +31,7 @@ public sealed class VerifyTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
-        Probe(Steady);
+        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), Small);
         _cluster = await CannedCluster.StartAsync();
         _cluster.Listed = [];
         _cluster.Next = Train;
@@ -57,9 +62,8 @@ public sealed class VerifyTests : IAsyncLifetime
         Assert.Equal(call.LastLine, call.Out.TrimEnd('\n'));
         var json = JsonDocument.Parse(call.LastLine).RootElement;
         Assert.True(json.GetProperty("identical").GetBoolean());
-        Assert.Equal("cpu test", json.GetProperty("hardware_class").GetString());
+        Assert.StartsWith("cpu ", json.GetProperty("hardware_class").GetString());
         Assert.Empty(json.GetProperty("kernels").GetProperty("non_deterministic").EnumerateArray());
-        Assert.Equal("exp", json.GetProperty("kernels").GetProperty("alignment_dependent")[0].GetString());
         var runs = json.GetProperty("runs").EnumerateArray().ToList();
         Assert.Equal(["1", "2", "2-killed", "1-to-2"], runs.Select(run => run.GetProperty("name").GetString()));
         Assert.Equal([1, 2, 2, 2], runs.Select(run => run.GetProperty("workers").GetInt32()));
@@ -113,26 +117,18 @@ public sealed class VerifyTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Kernels_that_are_not_deterministic_are_named()
+    public void Kernels_that_are_not_deterministic_are_named()
     {
-        Probe(
-            """{"hardware_class":"gpu test","kernels":[{"name":"scatter 9","deterministic":false,"differs":["repeated","concurrent"]}]}"""
-        );
-        var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "1");
+        KernelFinding[] kernels =
+        [
+            new("sum", []),
+            new("exp", [ProbeCondition.Misaligned]),
+            new("scatter 9", [ProbeCondition.Repeated, ProbeCondition.Concurrent]),
+        ];
+        var probe = DeviceProbe.Of(new ProbeResult("gpu test", 2, 2, kernels));
 
-        Assert.Equal(0, call.Code);
-        Assert.Contains("hardware class: gpu test", call.Out);
-        Assert.Contains("not deterministic here: scatter 9 (repeated, concurrent)", call.Out);
-    }
-
-    [Fact]
-    public async Task A_failed_probe_ends_the_command()
-    {
-        Probe("no result");
-        var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "1");
-        Assert.Equal(1, call.Code);
-        Assert.Contains("the kernel test returned an invalid result", call.Error);
-        Assert.Empty(_cluster.Calls);
+        Assert.Equal(["scatter 9 (repeated, concurrent)"], probe.NonDeterministic);
+        Assert.Equal(["exp"], probe.AlignmentDependent);
     }
 
     [Fact]
@@ -288,8 +284,6 @@ public sealed class VerifyTests : IAsyncLifetime
             ["verify", Path.Combine(_folder, "sweep.yaml"), "--server-path", Path.Combine(_folder, "server"), .. more]
         );
 
-    private void Probe(string answer) => File.WriteAllText(Path.Combine(_folder, "probe.json"), answer);
-
     private void Script()
     {
         var path = Path.Combine(_folder, "server");
@@ -297,7 +291,6 @@ public sealed class VerifyTests : IAsyncLifetime
             path,
             $$"""
             #!/bin/sh
-            [ "$1" = probe ] && exec cat {{_folder}}/probe.json
             echo "$$ ${DIVCO_FAULT_KILL:+--kill $DIVCO_FAULT_KILL} $*" >> {{_folder}}/arguments
             while [ $# -gt 0 ]; do
               case $1 in --ready-file) ready=$2;; --parent-pid) parent=$2;; esac

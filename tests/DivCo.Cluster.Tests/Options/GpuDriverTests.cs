@@ -1,6 +1,5 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 
@@ -175,10 +174,6 @@ public sealed class DeviceSlotTests
         );
         Assert.Single(DeviceSlot.FindProblems(_two, new Version(13, 0), Libtorch));
         Assert.Empty(DeviceSlot.FindProblems(_two, new Version(12, 6), Libtorch));
-        Assert.Equal(
-            ["there is no NVIDIA driver", "there is no libtorch here"],
-            DevicesCommand.FindProblems(_none, null, "there is no libtorch here")
-        );
     }
 
     private static FoundDevices Resolve(string choice, GpuDriver driver, Version? cuda) =>

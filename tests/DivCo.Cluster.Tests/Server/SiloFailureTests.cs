@@ -40,7 +40,7 @@ public sealed class SiloFailureTests
         Assert.Equal(ServerExitCode.Restart, await paused.WaitForExit());
         Assert.Contains(
             "the cluster removed",
-            Assert.Single(paused.Errors.Split('\n'), line => line.StartsWith("divco-server", StringComparison.Ordinal)),
+            Assert.Single(paused.Errors.Split('\n'), line => line.StartsWith("divco: ", StringComparison.Ordinal)),
             StringComparison.Ordinal
         );
         Assert.Equal(2, await Eventually(device.Read, _ => true));

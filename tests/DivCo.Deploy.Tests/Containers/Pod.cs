@@ -111,7 +111,7 @@ internal sealed partial record Pod(Cluster Cluster, Overlay Overlay, Workload Wo
     {
         // Replace everything in one pass, so that replaced text isn't replaced again.
         var paths = Container.VolumeMounts.ToDictionary(mount => mount.MountPath, FolderOf);
-        paths["/app/divco-server"] = Installation.Server;
+        paths["/app/divco"] = Installation.Divco;
         paths["divco-redis"] = paths["divco-redis-0"] = Cluster.AddressOf("redis");
         var pattern =
             $"(?<![A-Za-z0-9_.-])({string.Join('|', paths.Keys.OrderByDescending(path => path.Length).Select(Regex.Escape))})(?![A-Za-z0-9_.-])";

@@ -72,7 +72,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     public SeveralMachinesTests()
     {
         _programs = Path.Combine(_root, "programs");
-        Directory.CreateSymbolicLink(_programs, Path.GetDirectoryName(Installation.Server)!);
+        Directory.CreateSymbolicLink(_programs, Path.GetDirectoryName(Installation.Divco)!);
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
@@ -99,7 +99,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     [Fact]
     public async Task Every_option_and_variable_exists()
     {
-        using var help = Start(Installation.Server, "--help");
+        using var help = Start(Installation.Divco, "serve", "--help");
         Assert.Equal(0, await help.WaitForExit());
         var settings = Option()
             .Matches(help.Output.Text)
@@ -154,7 +154,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
             echo 'dir {{_root}}/var/lib/redis' >etc/redis/redis.conf
             {{Here(Commands("Set up the first machine"))}}
             for server in control worker; do
-                (set -a; . etc/divco/cluster.env; . etc/divco/$server.env; . etc/default/divco-control; divco-server --print-config)
+                (set -a; . etc/divco/cluster.env; . etc/divco/$server.env; . etc/default/divco-control; divco serve --print-config)
             done
             {{Here(Commands("If the records are lost"))}}
             export REDISCLI_AUTH=$(cat etc/divco/redis-password)

@@ -16,7 +16,8 @@ public sealed class ImageTests
         var overlay = await Overlay.Render("local");
         Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
         {
-            Assert.Contains($"ENTRYPOINT [\"{Assert.Single(workload.Container.Command)}\"]", _lines);
+            var words = workload.Container.Command.Select(word => $"\"{word}\"");
+            Assert.Contains($"ENTRYPOINT [{string.Join(", ", words)}]", _lines);
             Assert.Contains(
                 $"USER {workload.Pod.SecurityContext.RunAsUser}:{workload.Pod.SecurityContext.RunAsGroup}",
                 _lines

@@ -20,7 +20,7 @@ internal sealed record Workload(
     public IDictionary<string, string> Labels => Template.Metadata.Labels;
 
     /// <summary>True if this is a server of the product, not Redis.</summary>
-    public bool IsServer => Container.Command.Single() == "/app/divco-server";
+    public bool IsServer => Container.Command[0] == "/app/divco";
 
     /// <summary>
     /// Returns the name of a pod. For a StatefulSet, it's the name that Kubernetes uses. For

@@ -2,12 +2,13 @@ using System.Reflection;
 
 namespace DivCo.EndToEnd.Tests.Processes;
 
-/// <summary>Folder with divco and divco-server, as the build creates it.</summary>
+/// <summary>Folder with divco, as the build creates it.</summary>
 internal static class Installation
 {
     public static string Divco => Find("divco");
 
-    public static string Server => Find("divco-server");
+    /// <summary>The arguments with which divco is a server itself, without a supervisor.</summary>
+    public static string[] Serve => ["serve", "--no-restart"];
 
     public static string Benchmarks => Fact("Benchmarks");
 
@@ -18,10 +19,7 @@ internal static class Installation
         var path = Path.Combine(Fact("InstallationFolder"), program);
         return File.Exists(path)
             ? path
-            : throw new FileNotFoundException(
-                $"'{path}' is missing. Build src/DivCo.Cli first, which builds both.",
-                path
-            );
+            : throw new FileNotFoundException($"'{path}' is missing. Build src/DivCo.Cli first.", path);
     }
 
     private static string Fact(string key) =>

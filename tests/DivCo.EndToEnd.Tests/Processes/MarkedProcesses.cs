@@ -25,6 +25,9 @@ internal sealed class MarkedProcesses
                 ),
         ];
 
+    /// <summary>Returns the IDs of running servers whose command line contains all the given arguments.</summary>
+    public IReadOnlyList<int> Servers(params string[] arguments) => Running("divco", ["--no-restart", .. arguments]);
+
     /// <summary>Returns the environment with which a process started, as lines such as <c>HOME=/root</c>.</summary>
     public static IReadOnlyList<string> VariablesOf(int id) => Read(id, "environ");
 

@@ -72,8 +72,16 @@ public sealed class BadInputTests
         var file = scenario.Write("file", "");
         var server = scenario.Start(
             "server",
-            Installation.Server,
-            ["--data", scenario.Data, "--results", Path.Combine(file, "results"), "--api-port", $"{port}"]
+            Installation.Divco,
+            [
+                .. Installation.Serve,
+                "--data",
+                scenario.Data,
+                "--results",
+                Path.Combine(file, "results"),
+                "--api-port",
+                $"{port}",
+            ]
         );
         Assert.Equal(2, await server.WaitForExit());
         Assert.Contains($"--api-port {port}", server.Errors.Text);
@@ -94,8 +102,17 @@ public sealed class BadInputTests
         await using var scenario = new Scenario();
         var server = scenario.Start(
             "server",
-            Installation.Server,
-            ["--data", scenario.Data, "--results", scenario.Results, "--listen", address, .. options]
+            Installation.Divco,
+            [
+                .. Installation.Serve,
+                "--data",
+                scenario.Data,
+                "--results",
+                scenario.Results,
+                "--listen",
+                address,
+                .. options,
+            ]
         );
         Assert.Equal(2, await server.WaitForExit());
         Assert.Contains($"--listen {address}: ", server.Errors.Text);

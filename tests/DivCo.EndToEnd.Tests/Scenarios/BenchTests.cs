@@ -48,7 +48,7 @@ public sealed class BenchTests
             gloo.TryGetProperty("missing", out _)
                 || gloo.GetProperty("algbw_gib_s").GetProperty("median").GetDouble() > 0
         );
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
     }
 
     [Fact]

@@ -209,7 +209,7 @@ public sealed class CheckpointUseTests
         );
         await Refused(
             scenario,
-            "--count 0: must be from 1 to 10000\n--latent sideways: must be walk or random",
+            "--count 0: must be a whole number from 1 to 10000\n--latent sideways: must be random or walk\nsee 'divco generate --help'",
             2,
             "generate",
             folder,

@@ -42,8 +42,7 @@ internal sealed class LocalRun
     public string? LastWords => HasEnded ? $"{_command}" : null;
 
     /// <summary>Returns the process ID of a server. Null between its exit and its restart.</summary>
-    public int? ProcessOf(string server) =>
-        _scenario.Processes.Running("divco-server", "--name", server) is [var id] ? id : null;
+    public int? ProcessOf(string server) => _scenario.Processes.Servers("--name", server) is [var id] ? id : null;
 
     /// <summary>Waits for the command to end. The limit allows for a long training run on a busy machine.</summary>
     public async Task<CommandResult> End()

@@ -18,7 +18,7 @@ public sealed class LocalRunTests
         // Output is often saved in logs, so it must not contain a login link that any reader could use.
         Assert.Contains("in a browser: http://127.0.0.1:", run.Output.Text, StringComparison.Ordinal);
         Assert.DoesNotContain("login?key", $"{run.Output.Text}{run.Errors.Text}", StringComparison.Ordinal);
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
         CheckpointFiles.MustVerify(
             Path.Combine(
                 scenario.Results,
@@ -40,7 +40,7 @@ public sealed class LocalRunTests
         var killed = Start(scenario, "first");
         await killed.WaitForLine("/0 checkpoint ", Deadline.Training);
         await killed.Kill();
-        await Deadline.Until("the servers to end", () => scenario.Processes.Running("divco-server").Count == 0);
+        await Deadline.Until("the servers to end", () => scenario.Processes.Servers().Count == 0);
     }
 
     [Fact]
@@ -55,7 +55,7 @@ public sealed class LocalRunTests
         var second = await Run(scenario, "second");
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(second));
         Assert.Contains("stopping first", second.Errors, StringComparison.Ordinal);
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
 
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "first")));
     }
@@ -89,7 +89,7 @@ public sealed class LocalRunTests
             StringComparison.Ordinal
         );
         Assert.Matches(@"to continue: \S*/divco run ", ended.Errors); // the full path, because divco isn't in the PATH
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "mine")));
     }
 

@@ -168,8 +168,9 @@ public sealed class RefusalTests
     private static DivcoProcess Stranger(Scenario scenario, params string[] options) =>
         scenario.Start(
             "stranger",
-            Installation.Server,
+            Installation.Divco,
             [
+                .. Installation.Serve,
                 "--name",
                 $"stranger-{Guid.NewGuid().ToString("N")[..8]}",
                 "--role",

@@ -36,7 +36,7 @@ public sealed class StartRefusalTests
             );
         }
 
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
     }
 
     [Fact]
@@ -57,7 +57,7 @@ public sealed class StartRefusalTests
         );
         Assert.Contains("choose another name", second.Errors.Text, StringComparison.Ordinal);
         Assert.Single(second.Errors.Lines);
-        Assert.Single(scenario.Processes.Running("divco-server"));
+        Assert.Single(scenario.Processes.Servers());
         Assert.False(first.Process.HasExited);
         (await scenario.Run("list")).MustSucceed();
     }
@@ -83,8 +83,9 @@ public sealed class StartRefusalTests
     private static DivcoProcess Start(Scenario scenario, string name, params string[] options) =>
         scenario.Start(
             "server",
-            Installation.Server,
+            Installation.Divco,
             [
+                .. Installation.Serve,
                 "--name",
                 name,
                 "--results",

@@ -34,7 +34,7 @@ public sealed class VerifyTests
         Assert.All(runs, run => Assert.Equal(Text(runs[0], "weights_sha256"), Text(run, "weights_sha256")));
         Assert.All(runs, run => Assert.Equal(Text(runs[0], "state_sha256"), Text(run, "state_sha256")));
         Assert.Contains("silo-0 exited with code 137", proof.Errors, StringComparison.Ordinal);
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
 
         // The files on disk must have the hashes that the command reported.
         foreach (var run in runs)
@@ -70,7 +70,7 @@ public sealed class VerifyTests
         await proof.WaitForLine("  step ", Processes.Deadline.Training);
         proof.Send(Processes.Signal.Interrupt);
         Assert.Equal(130, await proof.WaitForExit());
-        Assert.Empty(scenario.Processes.Running("divco-server"));
+        Assert.Empty(scenario.Processes.Servers());
         Assert.Empty(Directory.GetFileSystemEntries(temporary, "divco-verify-*"));
     }
 

@@ -1,5 +1,3 @@
-using System.CommandLine;
-using System.Text.Json;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -11,22 +9,14 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Commands;
 
-/// <summary>The command <c>divco-server networks</c>: tests the exported networks of a sweep, and checks whether they fit its trials.</summary>
-internal static class NetworksCommand
+/// <summary>Checks whether the exported networks of a sweep fit its trials. Like <see cref="NetworkTest"/>, it uses a child process.</summary>
+internal static class NetworkComparison
 {
-    private const string Name = "networks";
+    /// <summary>The command of divco that the child process runs. It reads the sweep from standard input, and calls <see cref="RunHere"/>.</summary>
+    public const string Command = "compare-networks";
 
-    private static readonly Option<bool> _compareOnly = new("--compare-only")
-    {
-        Description = "Don't test the networks, because they were tested before",
-        Hidden = true,
-    };
-
-    private static readonly Option<bool> _testOnly = new("--test-only")
-    {
-        Description = "Don't compare the networks with the trials, because the sweep has other errors",
-        Hidden = true,
-    };
+    private const string Error = "error ",
+        Warning = "warning ";
 
     /// <summary>The fields that determine the shapes of networks.</summary>
     private static readonly string[] _deciding =
@@ -43,81 +33,39 @@ internal static class NetworksCommand
         "model.latent_dim",
     ];
 
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
-
-    public static Command Create() =>
-        new Command(
-            Name,
-            "Test the exported networks of a sweep. Reads the sweep as JSON from standard input and prints the problems as JSON."
-        )
-        {
-            _compareOnly,
-            _testOnly,
-        }.WithAction(
-            (parsed, cancel) =>
-            {
-                var sweep = JsonParser.Default.Parse<SweepSpec>(Console.In.ReadToEnd());
-                List<NetworkFinding> found = parsed.GetValue(_compareOnly)
-                    ? []
-                    : TryAsync(sweep, cancel).GetAwaiter().GetResult();
-                if (!parsed.GetValue(_testOnly))
-                {
-                    var broken = found.Where(finding => finding.IsError).Select(finding => finding.Field).ToHashSet();
-                    var unusable = NetworkFields
-                        .ValuesIn(sweep)
-                        .Where(network => broken.Contains(network.Field) || NetworkFields.IsHash(network.Value))
-                        .Select(network => network.Value)
-                        .ToHashSet();
-                    found.AddRange(
-                        SelectTrials(sweep)
-                            .SelectMany(trial => Compare(trial, unusable).Concat(CompareEvaluation(trial, unusable)))
-                            .Distinct()
-                    );
-                }
-
-                Console.Out.WriteLine(JsonSerializer.Serialize(found, _json));
-            }
-        );
-
-    /// <summary>Checks in a child process whether the networks of a sweep fit its trials. The networks must have been tested before.</summary>
+    /// <summary>Compares the networks in a child process. They must have passed <see cref="NetworkTest"/>.</summary>
     /// <param name="sweep">A complete spec that names networks by their paths.</param>
-    /// <returns>The problems found. Empty if the child process failed; the trials then report the problems when they start.</returns>
-    public static async Task<IReadOnlyList<NetworkFinding>> CompareAsync(
+    /// <param name="unusable">Networks to leave out.</param>
+    /// <returns>The problems found, and the reason why the child process failed. The reason is null if it didn't.</returns>
+    public static async Task<(IReadOnlyList<NetworkFinding> Found, string? Failure)> RunAsync(
         SweepSpec sweep,
+        IEnumerable<string> unusable,
         string? dataRoot,
         CancellationToken cancel
     )
     {
-        var end = await ChildProcess.RunAsync(
-            [Name, _compareOnly.Name],
-            JsonFormatter.Default.Format(sweep),
-            dataRoot,
-            cancel
-        );
-        return end.ExitCode == 0 ? JsonSerializer.Deserialize<List<NetworkFinding>>(end.Output, _json)! : [];
-    }
-
-    private static async Task<List<NetworkFinding>> TryAsync(SweepSpec sweep, CancellationToken cancel)
-    {
-        List<NetworkFinding> found = [];
-        foreach (
-            var (field, path) in NetworkFields.ValuesIn(sweep).Where(network => !NetworkFields.IsHash(network.Value))
-        )
+        var end = await ChildProcess.RunAsync([Command, "--", .. unusable], sweep.ToByteArray(), dataRoot, cancel);
+        if (end.ExitCode != 0)
         {
-            var (error, remark) = await CheckNetworkCommand.TryAsync(path, cancel);
-            var file = Path.GetFileName(path);
-            found.AddRange(
-                error is not null
-                    ? Lines(error).Select(line => new NetworkFinding(field, $"{file} cannot be trained: {line}", true))
-                    : Lines(remark).Select(line => new NetworkFinding(field, $"{file}: {line}", false))
-            );
+            return ([], end.DescribeFailure());
         }
 
-        return found;
+        return ([.. Read(Error), .. Read(Warning)], null);
+
+        IEnumerable<NetworkFinding> Read(string kind) =>
+            from line in Lines(end.Output)
+            where line.StartsWith(kind, StringComparison.Ordinal)
+            select CreateFinding(line[kind.Length..], isError: kind == Error);
     }
+
+    /// <summary>Compares the networks in this process. Returns a line for each problem.</summary>
+    public static IEnumerable<string> RunHere(SweepSpec sweep, HashSet<string> unusable) =>
+        SelectTrials(sweep)
+            .SelectMany(trial => Compare(trial, unusable).Concat(CompareEvaluation(trial, unusable)))
+            .Select(found =>
+                $"{(found.IsError ? Error : Warning)}{found.Field}: {found.Message.ReplaceLineEndings(" ")}"
+            )
+            .Distinct();
 
     /// <summary>
     /// Returns a few trials that together reveal every network that doesn't fit. The first trial has the first value of every searched field.

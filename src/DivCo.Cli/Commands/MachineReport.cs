@@ -1,37 +1,18 @@
-using System.CommandLine;
 using System.Text.Json.Nodes;
+using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// The command <c>divco-server devices</c>: shows which devices of this machine can run trials, and why a GPU can't be used. The command needs no
-/// cluster.
-/// </summary>
-internal static class DevicesCommand
+/// <summary><c>divco devices --here</c>: shows which devices of this machine can run trials, and why a GPU can't be used.</summary>
+internal static class MachineReport
 {
     private const double Gibi = 1L << 30;
 
-    private static readonly Option<string> _output = OfflineCommand.Output();
-    private static readonly Option<bool> _try = new("--try")
-    {
-        Description = "Also compute something on each GPU: takes some seconds",
-    };
-
-    public static Command Create() =>
-        new Command(
-            "devices",
-            "Show the GPUs of this machine, its driver and its libtorch, and why a GPU cannot be used."
-        )
-        {
-            _output,
-            _try,
-        }.WithAction(Run);
-
-    private static void Run(ParseResult parsed, CancellationToken cancel)
+    public static ExitCode Write(Terminal terminal)
     {
         var driver = GpuDriver.Read();
         var (libtorch, missing) = Find();
@@ -41,48 +22,50 @@ internal static class DevicesCommand
         {
             // This machine can train on GPUs. Still report smaller problems, which affect only some kernels or some GPUs.
             obstacles.AddRange(libtorch!.MissingLibraries());
-            obstacles.AddRange(parsed.GetValue(_try) ? driver.Gpus.Select(TestGpu).OfType<string>() : []);
+            obstacles.AddRange(driver.Gpus.Select(TestGpu).OfType<string>());
         }
 
-        if (parsed.GetValue(_output) == "json")
+        if (terminal.Json)
         {
-            Console.Out.WriteLine(ToJson(driver, libtorch, unusable, obstacles).ToJsonString());
-            return;
+            terminal.WriteJson(ToJson(driver, libtorch, unusable, obstacles));
+            return ExitCode.Ok;
         }
 
         foreach (var gpu in driver.Gpus)
         {
             var used = Nvml.Read(gpu.Id) is { } reading ? $"{reading.UsedBytes / Gibi:0.0} of " : "";
-            Console.Out.WriteLine(
+            terminal.Out.WriteLine(
                 $"cuda:{gpu.Number}  {gpu.Model}, {used}{gpu.MemoryBytes / Gibi:0.0} GiB, compute capability {gpu.ComputeCapability}, GPU-{gpu.Id}"
             );
         }
 
-        Console.Out.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
-        Console.Out.WriteLine($"driver  {(driver.Cuda is { } cuda ? $"runs CUDA up to {cuda}" : "none")}");
-        Console.Out.WriteLine(
+        terminal.Out.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
+        terminal.Out.WriteLine($"driver  {(driver.Cuda is { } cuda ? $"runs CUDA up to {cuda}" : "none")}");
+        terminal.Out.WriteLine(
             $"torch   {(libtorch is null ? "none" : $"{libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}")}"
         );
-        Console.Out.WriteLine($"--devices all uses {(unusable is null ? "the GPUs" : "CPU threads")}");
+        terminal.Out.WriteLine($"--devices all uses {(unusable is null ? "the GPUs" : "CPU threads")}");
         if (unusable is null)
         {
-            Console.Out.WriteLine($"{SpeedAdvice.Precision}");
+            terminal.Out.WriteLine($"{SpeedAdvice.Precision}");
         }
         else if (SpeedAdvice.Instructions is { } advice)
         {
-            Console.Out.WriteLine(advice);
+            terminal.Out.WriteLine(advice);
         }
 
         if (obstacles.Count > 0)
         {
-            Console.Out.WriteLine("to train on GPUs, fix this first:");
-            obstacles.ForEach(obstacle => Console.Out.WriteLine($"  {obstacle}"));
+            terminal.Out.WriteLine("to train on GPUs, fix this first:");
+            obstacles.ForEach(obstacle => terminal.Out.WriteLine($"  {obstacle}"));
         }
+
+        return ExitCode.Ok;
     }
 
     /// <summary>Returns all problems that prevent training on this machine's GPUs, each with its solution.</summary>
     /// <param name="missing">The reason why libtorch wasn't found. Null if libtorch was found.</param>
-    internal static IEnumerable<string> FindProblems(GpuDriver driver, TorchInstallation? libtorch, string? missing) =>
+    private static IEnumerable<string> FindProblems(GpuDriver driver, TorchInstallation? libtorch, string? missing) =>
         libtorch is null
             ? ((string?[])[driver.Missing, missing]).OfType<string>()
             : DeviceSlot.FindProblems(driver, libtorch.Cuda, $"{libtorch}");

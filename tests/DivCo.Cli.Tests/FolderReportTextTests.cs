@@ -1,8 +1,8 @@
-using DivCo.Cluster.Commands;
+using DivCo.Cli.Commands;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data.Folders;
 
-namespace DivCo.Cluster.Tests.Commands;
+namespace DivCo.Cli.Tests;
 
 public sealed class FolderReportTextTests
 {

@@ -3,7 +3,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cli.Commands;
 
 /// <summary>A description of an image folder for the user: what a trial finds in the folder, and how the trial uses it.</summary>
 internal sealed class FolderReportText(TrialSpec trial)

@@ -1,5 +1,5 @@
-using System.CommandLine;
-using System.Text.Json;
+using System.Text.Json.Nodes;
+using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
@@ -8,85 +8,49 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Rules;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// The command <c>divco-server images</c>: describes a trial's folder of images on this machine. The command reads the images in the same way as
-/// training.
-/// </summary>
-internal static class ImagesCommand
+/// <summary>A description of a trial's folder of images on this machine, which is read in the same way as for training.</summary>
+internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
 {
-    private static readonly JsonSerializerOptions _json = new()
+    /// <summary>Reads the images of a trial. Null for a data set with a name, because there is nothing to describe.</summary>
+    /// <param name="needsTest">True if test images are required, because the metrics that compare trials need them.</param>
+    /// <param name="preview">PNG file to write with the first images, as training sees them. Null for no picture.</param>
+    /// <exception cref="DatasetException">The trial can't train on these images.</exception>
+    public static ImageReport? Create(TrialSpec trial, bool needsTest, string? preview)
     {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
-    private static readonly Option<string> _output = OfflineCommand.Output();
-    private static readonly Option<bool> _needsTest = new("--needs-test")
-    {
-        Description = "Fail if no images are held back for testing, because the metrics that compare trials need them",
-    };
-
-    private static readonly Option<string?> _preview = new("--preview")
-    {
-        Description = "PNG file to write with the first images, as training sees them",
-    };
-
-    public static Command Create() =>
-        new Command("images", "Describe the images of a trial. Reads the trial as JSON from standard input.")
+        var request = CreateRequest(trial, Split.Train);
+        if (trial.Dataset.Name != KnownDataset.ImageFolder)
         {
-            _output,
-            _needsTest,
-            _preview,
-        }.WithAction(Run);
-
-    private static void Run(ParseResult parsed, CancellationToken cancel)
-    {
-        var trial = OfflineCommand.ReadTrial();
-        try
-        {
-            var preview = parsed.GetValue(_preview);
-            var request = CreateRequest(trial, Split.Train);
-            if (trial.Dataset.Name != KnownDataset.ImageFolder)
-            {
-                WritePreview(preview, DatasetCatalog.Open(request), trial);
-                return;
-            }
-
-            var (images, training) = FolderReport.Open(request);
-            WritePreview(preview, images, trial);
-            CheckBatch(trial, training);
-            var (test, missing) = InspectTestImages(trial, training, parsed.GetValue(_needsTest));
-            var text = new FolderReportText(trial);
-            var warnings = FolderReportText.FindWarnings(training);
-            Console.Out.WriteLine(
-                parsed.GetValue(_output) == "json"
-                    ? JsonSerializer.Serialize(
-                        new
-                        {
-                            path = trial.Dataset.Path,
-                            training,
-                            test,
-                            missing,
-                            warnings,
-                            preview,
-                        },
-                        _json
-                    )
-                    : string.Join(
-                        '\n',
-                        [
-                            .. text.Lines("to train on", training),
-                            .. warnings.Select(warning => $"warning: {warning}"),
-                            .. test is null ? [] : text.Lines("to compare with", test),
-                            .. missing is null ? (string[])[] : [missing],
-                        ]
-                    )
-            );
+            WritePreview(preview, DatasetCatalog.Open(request), trial);
+            return null;
         }
-        catch (DatasetException e)
-        {
-            throw new OfflineException(e.Message, e);
-        }
+
+        var (images, training) = FolderReport.Open(request);
+        WritePreview(preview, images, trial);
+        CheckBatch(trial, training);
+        var (test, missing) = InspectTestImages(trial, training, needsTest);
+        var text = new FolderReportText(trial);
+        var warnings = FolderReportText.FindWarnings(training);
+        return new ImageReport(
+            PlainResult.ToJson(
+                new
+                {
+                    path = trial.Dataset.Path,
+                    training,
+                    test,
+                    missing,
+                    warnings,
+                    preview,
+                }
+            ),
+            [
+                .. text.Lines("to train on", training),
+                .. warnings.Select(warning => $"warning: {warning}"),
+                .. test is null ? [] : text.Lines("to compare with", test),
+                .. missing is null ? (string[])[] : [missing],
+            ]
+        );
     }
 
     /// <summary>
@@ -149,7 +113,7 @@ internal static class ImagesCommand
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new OfflineException($"{path} cannot be written: {e.Message}", e);
+            throw new IOException($"{path} cannot be written: {e.Message}", e);
         }
     }
 
@@ -163,7 +127,7 @@ internal static class ImagesCommand
         var needed = batches * trial.BatchSize;
         if (needed > images)
         {
-            throw new OfflineException(
+            throw new DatasetException(
                 $"trial.batch_size: {trial.BatchSize} needs {needed} images for each step, but {trial.Dataset.Path} has {images}; use at most {images / batches}"
             );
         }

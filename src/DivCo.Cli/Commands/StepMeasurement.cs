@@ -1,7 +1,6 @@
-using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
-using System.Text.Json;
+using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
@@ -14,58 +13,32 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
+using DivCo.Training.Torch;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// The command <c>divco-server measure</c>: measures how long a step of a trial takes on one device of this machine. The command trains for some
-/// seconds, in the same way as a server.
-/// </summary>
-internal static class MeasureCommand
+/// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
+internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
 {
     /// <summary>
     /// Number of warm-up steps, which aren't measured. The first steps are slower, because libtorch still chooses kernels and allocates memory.
     /// </summary>
     private const int Warmup = 2;
 
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
-    private static readonly Option<double> _seconds = new("--seconds")
-    {
-        DefaultValueFactory = _ => 5,
-        Description = "Seconds to train for; always trains at least three steps",
-    };
+    private static readonly TimeSpan _duration = TimeSpan.FromSeconds(5);
 
-    public static Command Create() =>
-        new Command(
-            "measure",
-            "Measure a step of a trial. Reads the trial as JSON from standard input and prints one JSON object."
-        )
-        {
-            _seconds,
-        }.WithAction(Run);
-
-    private static void Run(ParseResult parsed, CancellationToken cancel)
+    public static StepMeasurement Run(TrialSpec trial, CancellationToken cancel)
     {
-        var trial = OfflineCommand.ReadTrial();
         var (devices, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.All);
         if (devices.Count == 0)
         {
-            throw new OfflineException(error ?? "this machine has no device to train on");
+            throw new TorchUnusableException(error ?? "this machine has no device to train on");
         }
 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            Console.Out.WriteLine(
-                JsonSerializer.Serialize(Measure(trial, devices[0], folder, parsed.GetValue(_seconds), cancel), _json)
-            );
-        }
-        catch (Exception e) when (e is DatasetException or TrainingConfigException)
-        {
-            throw new OfflineException(e.Message, e);
+            return Measure(trial, devices[0], folder, cancel);
         }
         finally
         {
@@ -73,13 +46,7 @@ internal static class MeasureCommand
         }
     }
 
-    private static object Measure(
-        TrialSpec trial,
-        DeviceSlot slot,
-        string folder,
-        double seconds,
-        CancellationToken cancel
-    )
+    private static StepMeasurement Measure(TrialSpec trial, DeviceSlot slot, string folder, CancellationToken cancel)
     {
         var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var config = TrainingConfig.Parse(trial, path => path) with
@@ -115,18 +82,20 @@ internal static class MeasureCommand
                     began = steps == Warmup ? ended : began;
                 },
                 CheckpointWritten = checkpoint => written = checkpoint,
-                StopRequested = () => steps > Warmup && Stopwatch.GetElapsedTime(began).TotalSeconds >= seconds,
+                StopRequested = () => steps > Warmup && Stopwatch.GetElapsedTime(began) >= _duration,
             },
             cancel
         );
-        return new
-        {
-            device = slot.Gpu is { } gpu ? gpu.Model : Processor.Model,
-            steps = steps - Warmup,
-            step_seconds = Stopwatch.GetElapsedTime(began, ended).TotalSeconds / Math.Max(1, steps - Warmup),
-            memory_bytes = slot.Gpu is { } used ? Nvml.Read(used.Id)?.UsedBytes : PeakMemory(),
-            checkpoint_bytes = written?.Manifest.Files.Values.Sum(file => file.Bytes),
-        };
+        var seconds = Stopwatch.GetElapsedTime(began, ended).TotalSeconds / Math.Max(1, steps - Warmup);
+        var explanation = string.Create(
+            CultureInfo.InvariantCulture,
+            $"a step takes {seconds:G3} s, measured just now over {steps - Warmup} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included"
+        );
+        return new StepMeasurement(
+            new TrialCost(seconds, explanation),
+            slot.Gpu is { } gpu ? Nvml.Read(gpu.Id)?.UsedBytes : PeakMemory(),
+            written?.Manifest.Files.Values.Sum(file => file.Bytes)
+        );
     }
 
     /// <summary>Returns the peak memory of this process in bytes. Null if the system doesn't report it.</summary>

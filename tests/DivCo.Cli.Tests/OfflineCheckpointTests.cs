@@ -1,4 +1,4 @@
-using DivCo.Cluster.Commands;
+using DivCo.Cli.Commands;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -6,7 +6,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
-namespace DivCo.Cluster.Tests.Commands;
+namespace DivCo.Cli.Tests;
 
 public sealed class OfflineCheckpointTests : IDisposable
 {

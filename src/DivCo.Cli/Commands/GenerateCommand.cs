@@ -1,93 +1,93 @@
 using System.CommandLine;
-using System.Text.Json;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// The command <c>divco-server generate</c>: generates images from a checkpoint, and writes them as PNG files and as one combined picture.
+/// <c>divco generate</c>: generates images from a checkpoint, and writes them as PNG files and as one combined picture.
 /// </summary>
 internal static class GenerateCommand
 {
     private const int MaxCount = 10_000;
 
-    private static readonly Argument<string> _checkpoint = OfflineCommand.Checkpoint();
-    private static readonly Option<string[]> _conditions = new("--condition")
+    public static readonly Option<string[]> Condition = new("--condition")
     {
-        Description = "Name or number of a condition; can be repeated (default: a representative few)",
+        Description = "Name or number of a condition; can be repeated (default: a few representative ones)",
+        HelpName = "condition",
         AllowMultipleArgumentsPerToken = true,
     };
 
-    private static readonly Option<string[]> _inputs = new("--input")
+    public static readonly Option<string[]> Input = new("--input")
     {
-        Description =
-            "Image to translate, or a folder of them; can be repeated; for models of the tasks paired and unpaired",
+        Description = "Image or folder of images to translate; can be repeated. Only for the tasks paired and unpaired",
+        HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
 
-    private static readonly Option<string> _from = new("--from")
-    {
-        DefaultValueFactory = _ => "A",
-        Description = "Domain of the images of --input if the model has two: A or B",
-    };
-    private static readonly Option<int> _count = new("--count")
-    {
-        DefaultValueFactory = _ => 16,
-        Description = "Images of each condition",
-    };
-    private static readonly Option<string> _latent = new("--latent")
-    {
-        DefaultValueFactory = _ => "random",
-        Description =
-            "random (independent codes) or walk (steps from one code to another, also as an animated picture)",
-    };
-    private static readonly Option<ulong?> _seed = new("--seed")
-    {
-        Description = "Seed of the codes (default: the trial's seed, as in its sample pictures)",
-    };
-    private static readonly Option<string> _split = new("--split")
-    {
-        DefaultValueFactory = _ => "test",
-        Description = "Images to use as conditions: test or train",
-    };
-    private static readonly Option<string> _directory = OfflineCommand.OutputDirectory("generated");
-    private static readonly Option<string> _output = OfflineCommand.Output();
+    public static readonly Option<string> From = Arguments.Either(
+        "--from",
+        "Domain of the --input images if the model has two domains",
+        "A",
+        "B"
+    );
+    public static readonly Option<int> Count = Arguments.Count("--count", "Images per condition", MaxCount, 16);
+    public static readonly Option<string> Latent = Arguments.Either(
+        "--latent",
+        "random: independent latent codes; walk: a path between latent codes, also as an animated picture",
+        "random",
+        "walk"
+    );
+    public static readonly Option<ulong?> Seed = Arguments.Seed(
+        "Seed of the latent codes (default: the trial's own, as in its sample pictures)"
+    );
+    public static readonly Option<string> Part = Arguments.Either(
+        "--split",
+        "Part of the dataset for conditions that are images",
+        "test",
+        "train"
+    );
 
-    public static Command Create() =>
-        new Command("generate", "Generate images from a checkpoint.")
+    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        if (arguments.GetValue(Input) is { Length: > 0 } && arguments.GetValue(Condition) is { Length: > 0 })
         {
-            _checkpoint,
-            _inputs,
-            _from,
-            _conditions,
-            _count,
-            _latent,
-            _seed,
-            _split,
-            _directory,
-            OfflineCommand.Dataset,
-            OfflineCommand.Original,
-            _output,
-        }.WithAction(Run);
+            throw new CommandException(
+                ExitCode.Usage,
+                "--condition: cannot be combined with --input, whose images are the conditions; remove one of them"
+            );
+        }
 
-    private static void Run(ParseResult parsed, CancellationToken cancel)
+        var dataset = arguments.GetValue(Arguments.Dataset);
+        return OfflineCheckpoint.UseAsync(
+            arguments,
+            checkpoint => Generate(checkpoint.LocateImages(dataset), arguments, terminal, cancel),
+            cancel
+        );
+    }
+
+    private static void Generate(
+        OfflineCheckpoint checkpoint,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
     {
-        var (count, walks) = (parsed.GetValue(_count), parsed.GetValue(_latent) == "walk");
-        Check(parsed);
-        var checkpoint = OfflineCommand.OpenWithImages(parsed, _checkpoint);
-        var given = parsed.GetValue(_inputs) is { Length: > 0 } inputs ? Read(checkpoint, inputs) : null;
-        using var model = checkpoint.CreateModel(given?.Dataset ?? Data(checkpoint, parsed.GetValue(_split)!));
-        var seed = parsed.GetValue(_seed) ?? checkpoint.Config.Seed;
+        var (count, walks) = (arguments.GetValue(Count), arguments.GetValue(Latent) == "walk");
+        var given = arguments.GetValue(Input) is { Length: > 0 } inputs ? Read(checkpoint, inputs) : null;
+        using var model = checkpoint.CreateModel(given?.Dataset ?? Data(checkpoint, arguments.GetValue(Part)!));
+        var seed = arguments.GetValue(Seed) ?? checkpoint.Config.Seed;
         var generator = given is null
             ? new ImageGenerator(model, seed)
             : new ImageGenerator(model, seed) { ConditionNames = given.NamesOfConditions };
-        var conditions = given?.Conditions(parsed.GetValue(_from) == "B")
-            ?? ConditionNames.Resolve(parsed.GetValue(_conditions) ?? [], generator);
-        var folder = OfflineCommand.NewFolder(parsed.GetValue(_directory)!);
+        var conditions = given?.Conditions(arguments.GetValue(From) == "B")
+            ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
+        var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "generated");
         var images = new List<object>();
         var rows = new List<float[]>();
         var codes = new List<float>();
@@ -140,19 +140,16 @@ internal static class GenerateCommand
             File.WriteAllBytes(animation, pictures.Animation(count));
         }
 
-        Console.Out.WriteLine(
-            parsed.GetValue(_output) == "json"
-                ? JsonSerializer.Serialize(
-                    new
-                    {
-                        checkpoint = checkpoint.Path,
-                        step = checkpoint.Manifest.Step,
-                        grid,
-                        animation,
-                        images,
-                    }
-                )
-                : $"{CountText.Format(images.Count, "image")} of {CountText.Format(conditions.Count, "condition")} in {folder}; all in one picture: {grid}{(animation is null ? "" : $"; animated: {animation}")}"
+        terminal.WriteResult(
+            new
+            {
+                checkpoint = checkpoint.Folder,
+                step = checkpoint.Manifest.Step,
+                grid,
+                animation,
+                images,
+            },
+            $"{CountText.Format(images.Count, "image")} of {CountText.Format(conditions.Count, "condition")} in {folder}; all in one picture: {grid}{(animation is null ? "" : $"; animated: {animation}")}"
         );
     }
 
@@ -164,7 +161,7 @@ internal static class GenerateCommand
         }
         catch (DatasetException e)
         {
-            throw new OfflineUsageException(e.Message.Split('\n').Select(line => $"--input: {line}"));
+            throw new CommandException(ExitCode.Usage, [.. e.Message.Split('\n').Select(line => $"--input: {line}")]);
         }
     }
 
@@ -176,42 +173,8 @@ internal static class GenerateCommand
         checkpoint.Manifest.ClassNames is { } names
             ? LabelledImages.WithoutImages(names, checkpoint.Config.Model.Channels, checkpoint.Config.Model.ImageSize)
             : checkpoint.OpenDataset(
-                checkpoint.Config.Task == "class_conditional" || split == "train" ? Split.Train : Split.Test,
-                Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable)
+                checkpoint.Config.Task == "class_conditional" || split == "train" ? Split.Train : Split.Test
             );
-
-    private static void Check(ParseResult parsed)
-    {
-        var errors = new List<string>();
-        var count = parsed.GetValue(_count);
-        if (count is < 1 or > MaxCount)
-        {
-            errors.Add($"--count {count}: must be from 1 to {MaxCount}");
-        }
-
-        OneOf(_latent, "walk", "random");
-        OneOf(_split, "test", "train");
-        OneOf(_from, "A", "B");
-        if (parsed.GetValue(_inputs) is { Length: > 0 } && parsed.GetValue(_conditions) is { Length: > 0 })
-        {
-            errors.Add(
-                "--condition: cannot be combined with --input, whose images are the conditions; remove one of them"
-            );
-        }
-
-        if (errors.Count > 0)
-        {
-            throw new OfflineUsageException(errors);
-        }
-
-        void OneOf(Option<string> option, string one, string other)
-        {
-            if (parsed.GetValue(option) is var value && value != one && value != other)
-            {
-                errors.Add($"{option.Name} {value}: must be {one} or {other}");
-            }
-        }
-    }
 }
 
 /// <summary>
@@ -279,7 +242,7 @@ internal static class ConditionNames
 {
     private const int MaxListed = 20;
 
-    /// <exception cref="OfflineUsageException">One of the given conditions doesn't exist. The message lists the existing conditions.</exception>
+    /// <exception cref="CommandException">One of the given conditions doesn't exist. The message lists the existing conditions.</exception>
     public static IReadOnlyList<int> Resolve(IReadOnlyList<string> given, ImageGenerator generator) =>
         given.Count == 0
             ? generator.PictureConditions
@@ -315,6 +278,6 @@ internal static class ConditionNames
             allowed += $", or {string.Join(", ", names.Take(MaxListed))}{(names.Count > MaxListed ? ", ..." : "")}";
         }
 
-        throw new OfflineUsageException($"--condition {name}: there is no such condition; use {allowed}");
+        throw new CommandException(ExitCode.Usage, $"--condition {name}: there is no such condition; use {allowed}");
     }
 }

@@ -5,7 +5,7 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Commands;
 
-public sealed class NetworksCommandTests
+public sealed class NetworkComparisonTests
 {
     [Fact]
     public void Every_value_that_decides_a_shape_is_compared_once()
@@ -29,7 +29,7 @@ public sealed class NetworksCommandTests
         sweep.Parameters["tau"] = new ParameterSpec { Values = { Value.ForNumber(0.1), Value.ForNumber(0.5) } };
         Assert.Equal(
             [("a.pt2", 10, 0.1), ("b.pt2", 10, 0.1), ("a.pt2", 100, 0.1)],
-            NetworksCommand
+            NetworkComparison
                 .SelectTrials(SweepDefaults.Apply(sweep))
                 .Select(trial => (trial.Model.Generator, trial.Model.LatentDim, trial.Tau))
         );

@@ -1,0 +1,27 @@
+using System.CommandLine;
+using DivCo.Cli.Output;
+using DivCo.Training.Export;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco export</c>: writes a checkpoint's networks in formats that PyTorch users can load.</summary>
+internal static class ExportCommand
+{
+    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        OfflineCheckpoint.UseAsync(arguments, checkpoint => Export(checkpoint, arguments, terminal), cancel);
+
+    private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
+    {
+        var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
+        var files = PyTorchExport.Write(checkpoint.Config, checkpoint.Snapshot, folder, checkpoint.Manifest.ClassNames);
+        terminal.WriteResult(
+            new
+            {
+                checkpoint = checkpoint.Folder,
+                step = checkpoint.Manifest.Step,
+                files = files.Select(file => Path.Combine(folder, file)),
+            },
+            $"{string.Join(", ", files)} in {folder}; README.md says how to load them"
+        );
+    }
+}

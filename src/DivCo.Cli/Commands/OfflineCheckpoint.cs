@@ -1,0 +1,244 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Export;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// A checkpoint that is used without the cluster that made it. All its files were verified, including the one that describes the trial.
+/// </summary>
+internal sealed record OfflineCheckpoint(
+    string Folder,
+    CheckpointManifest Manifest,
+    TrainingConfig Config,
+    TrainingSnapshot Snapshot
+)
+{
+    private const string TrialName = "trial.json";
+    private const int MaxTrialBytes = 1 << 20;
+
+    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+
+    /// <summary>Path of the checkpoint in the results, if this one is a download. Otherwise null.</summary>
+    private string? Original { get; init; }
+
+    private string Advice =>
+        Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
+
+    /// <summary>Opens the checkpoint that a command names, and calls <paramref name="use"/>. If it's on a cluster, downloads it first.</summary>
+    public static async Task<ExitCode> UseAsync(
+        ParseResult arguments,
+        Action<OfflineCheckpoint> use,
+        CancellationToken cancel
+    )
+    {
+        var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
+        try
+        {
+            var (folder, original) = await GetFolderAsync(
+                arguments.GetValue(Arguments.Checkpoint)!,
+                temporary,
+                arguments,
+                cancel
+            );
+            return await Computation.RunAsync(
+                () =>
+                {
+                    use(Open(folder) with { Original = original });
+                    return ExitCode.Ok;
+                },
+                cancel
+            );
+        }
+        finally
+        {
+            if (Directory.Exists(temporary))
+            {
+                Deletion.Delete(new WorkingFolder(temporary));
+            }
+        }
+    }
+
+    /// <summary>Creates the folder that --output-dir names, and returns its full path.</summary>
+    /// <exception cref="CommandException">The folder exists and isn't empty.</exception>
+    public static string CreateOutputFolder(ParseResult arguments, string fallback)
+    {
+        var folder = Path.GetFullPath(arguments.GetValue(Arguments.OutputDirectory) ?? fallback);
+        return !Directory.Exists(folder) || !Directory.EnumerateFileSystemEntries(folder).Any()
+            ? Directory.CreateDirectory(folder).FullName
+            : throw new CommandException(
+                ExitCode.Failed,
+                $"{folder} exists and is not empty; choose another with --output-dir"
+            );
+    }
+
+    /// <param name="path">Path of the checkpoint's folder.</param>
+    /// <exception cref="CommandException">The checkpoint can't be used. The message names the file, the problem and the solution.</exception>
+    public static OfflineCheckpoint Open(string path)
+    {
+        var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+        var file = Path.Combine(folder, TrialName);
+        if (!Directory.Exists(folder))
+        {
+            throw new CommandException(ExitCode.Failed, $"there is no checkpoint folder {folder}");
+        }
+
+        if (!File.Exists(file))
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{folder} is not a checkpoint: it has no {TrialName}; give a folder such as results/<sweep>/trials/0/checkpoints/step-000200-e1"
+            );
+        }
+
+        try
+        {
+            if (new FileInfo(file).Length > MaxTrialBytes)
+            {
+                throw new InvalidDataException($"has more than {MaxTrialBytes} bytes");
+            }
+
+            // Don't rely on the trial's settings until Verify has checked this file against the manifest.
+            var trial = TrialFile.Read(File.ReadAllText(file));
+            var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
+            var hash = TrialHash.Of(trial);
+            var manifest = checkpoints.Verify(folder, hash, anyName: true);
+            var config = TrainingConfig.Parse(trial, sha256 =>
+                Path.Combine(folder, CheckpointFolder.NetworkFile(sha256))
+            );
+
+            // Crop images as in training, even if the image folder has changed since.
+            var dataset = config.Dataset with { Crop = manifest.Crop ?? config.Dataset.Crop };
+            return new OfflineCheckpoint(
+                folder,
+                manifest,
+                config with
+                {
+                    Dataset = dataset,
+                },
+                checkpoints.Load(folder, hash, anyName: true)
+            );
+        }
+        catch (InvalidDataException e)
+        {
+            throw new CommandException(ExitCode.Failed, $"{file} {e.Message}");
+        }
+    }
+
+    /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
+    /// <param name="given">The folder that the user named. Null to look in the places that the checkpoint's sweep knows.</param>
+    public OfflineCheckpoint LocateImages(string? given)
+    {
+        if (given is not null && Config.Dataset.Path is null)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--dataset {given}: only for image folders, but the trial was trained on {Config.Dataset.Name}; remove the option"
+            );
+        }
+
+        var sweep = Path.GetFullPath("../../../..", Path.GetFullPath(Original ?? Folder));
+        var path = given is null
+            ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(Config, Split.Train, DataRoot), Manifest.DatasetSha256)
+            : Path.GetFullPath(given);
+        return this with { Config = Config with { Dataset = Config.Dataset with { Path = path } } };
+    }
+
+    /// <summary>Returns the images that the trial was trained on, or those held back for testing.</summary>
+    /// <exception cref="CommandException">The images are missing or damaged, or aren't those that the trial was trained on.</exception>
+    public Dataset OpenDataset(Split split)
+    {
+        try
+        {
+            var training = DatasetCatalog.Open(Config, Split.Train, DataRoot);
+            if (Manifest.DatasetSha256 is { } trainedOn && trainedOn != training.Sha256)
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{Folder} was trained on {training.Name} with SHA-256 {trainedOn}, but {Config.Dataset.Path ?? training.Name} has {training.Sha256}{Advice}"
+                );
+            }
+
+            return split == Split.Train ? training : DatasetCatalog.Open(Config, Split.Test, DataRoot);
+        }
+        catch (DatasetException e) when (!e.IsWithoutTestImages)
+        {
+            throw new CommandException(ExitCode.Failed, (e.Message.TrimEnd('.') + Advice).Split('\n'));
+        }
+    }
+
+    /// <exception cref="CheckpointException">The weights don't fit the networks.</exception>
+    public TrainedModel CreateModel(Dataset dataset) => new(Config, dataset, Snapshot, Folder, ComputeDevice.Cpu);
+
+    /// <summary>
+    /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
+    /// </summary>
+    /// <returns>The folder, and for a download its path on the server.</returns>
+    private static async Task<(string Folder, string? Original)> GetFolderAsync(
+        string text,
+        string temporary,
+        ParseResult arguments,
+        CancellationToken cancel
+    )
+    {
+        if (Directory.Exists(text))
+        {
+            return (Path.GetFullPath(text), null);
+        }
+
+        var (trial, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
+        if (!TrialId.TryParse(trial, out _))
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected a checkpoint folder, <sweep>/<index> or <sweep>/<index>@<step>"
+            );
+        }
+
+        using var connection = SweepCommands.Connect(arguments);
+        var all = (
+            await connection.Checkpoints.ListAsync(new() { TrialId = trial }, ClusterConnection.WithDeadline(cancel))
+        ).Checkpoints;
+        var chosen = Choose(all, trial, step);
+        if (connection.IsFolder)
+        {
+            return (chosen.Path, null);
+        }
+
+        using var call = connection.Checkpoints.Download(
+            new() { TrialId = trial, Name = chosen.Name },
+            cancellationToken: cancel
+        );
+        await Download.ToNewFolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
+        return (Path.Combine(temporary, chosen.Name), chosen.Path);
+    }
+
+    /// <param name="step">Step or name of the checkpoint. Null for the last checkpoint.</param>
+    private static Protocol.V1.Checkpoint Choose(
+        IReadOnlyList<Protocol.V1.Checkpoint> all,
+        string trial,
+        string? step
+    ) =>
+        (
+            step is null
+                ? all.LastOrDefault()
+                : all.LastOrDefault(checkpoint =>
+                    checkpoint.Name == step || (int.TryParse(step, out var number) && checkpoint.Step == number)
+                )
+        )
+        ?? throw new CommandException(
+            ExitCode.NotFound,
+            step is null
+                ? $"{trial} has no checkpoint yet"
+                : $"{trial} has no checkpoint at step {step}; available steps: {string.Join(", ", all.Select(checkpoint => checkpoint.Step))}"
+        );
+}

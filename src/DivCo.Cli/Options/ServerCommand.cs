@@ -1,0 +1,49 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
+
+namespace DivCo.Cli.Options;
+
+/// <summary>A command that takes the settings of a server. Every setting can also come from the environment or from a file.</summary>
+internal sealed class ServerCommand(string name, string description) : Command(name, description)
+{
+    private static readonly Option<string?> _config = new("--config")
+    {
+        Description = "JSON file of settings, with keys such as api_port; can also be set with DIVCO_SERVER_CONFIG",
+        HelpName = "file",
+    };
+
+    /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
+    public void AddSettings()
+    {
+        Add(_config);
+        foreach (var setting in Setting.All)
+        {
+            var help = setting.Default is null ? setting.Description : $"{setting.Description} [{setting.Default}]";
+            Add(
+                setting.IsSwitch
+                    ? new Option<bool>(setting.Flag) { Description = help }
+                    : new Option<string?>(setting.Flag) { Description = help, HelpName = "value" }
+            );
+        }
+    }
+
+    /// <param name="fixedValues">Values that override the command line. The keys are those of <see cref="Setting.Key"/>.</param>
+    public static ServerConfiguration Configure(ParseResult parsed, params KeyValuePair<string, string?>[] fixedValues)
+    {
+        var typed =
+            from setting in Setting.All
+            where parsed.GetResult(setting.Flag) is OptionResult { Implicit: false }
+            where fixedValues.All(value => value.Key != setting.Key)
+            select KeyValuePair.Create(setting.Key, setting.IsSwitch ? "true" : parsed.GetValue<string?>(setting.Flag));
+        var file = parsed.GetValue(_config)
+            ?? (Environment.GetEnvironmentVariable("DIVCO_SERVER_CONFIG") is { Length: > 0 } named ? named : null);
+        return new ServerConfiguration([.. typed, .. fixedValues], Environment.GetEnvironmentVariable, file);
+    }
+
+    /// <exception cref="CommandException">Some settings are invalid. It has an error for each.</exception>
+    public static ServerOptions Resolve(ServerConfiguration configuration, bool isForHere) =>
+        ServerOptionsRules.Resolve(configuration, isForHere)
+        ?? throw new CommandException(ExitCode.Usage, [.. configuration.Errors]);
+}

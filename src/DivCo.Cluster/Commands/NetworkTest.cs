@@ -1,0 +1,43 @@
+using DivCo.Training.Tasks.Exported;
+
+namespace DivCo.Cluster.Commands;
+
+/// <summary>
+/// Tests a network that was exported from PyTorch. The test runs in a child process, because libtorch aborts the process if it can't compile the
+/// network.
+/// </summary>
+internal static class NetworkTest
+{
+    /// <summary>The command of divco that the child process runs. It calls <see cref="RunHere"/>.</summary>
+    public const string Command = "test-network";
+
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>Tests a network in a child process.</summary>
+    /// <returns>
+    /// Error: the reasons why the network can't be trained, or null if it can. Each line completes a sentence that starts with the file's name.
+    /// Remark: the reasons why only CPUs can train the network. Empty if GPUs can train it too.
+    /// </returns>
+    public static async Task<(string? Error, string Remark)> RunAsync(string path, CancellationToken cancel)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        timeout.CancelAfter(_timeout);
+        try
+        {
+            var end = await ChildProcess.RunAsync([Command, path], [], dataRoot: null, timeout.Token);
+            return end.ExitCode == 0 ? (null, end.Output) : (end.DescribeFailure(), "");
+        }
+        catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
+        {
+            return (
+                $"two calls and a gradient take longer than {_timeout.TotalMinutes} minutes; make the network smaller",
+                ""
+            );
+        }
+    }
+
+    /// <summary>Tests a network in this process. Returns the reasons why GPUs can't train it.</summary>
+    /// <exception cref="ExportedNetworkException">The network can't be trained.</exception>
+    public static IEnumerable<string> RunHere(string path) =>
+        (NetworkCheck.Run(path)?.Split('\n') ?? []).Select(reason => $"GPUs cannot train it: {reason}");
+}

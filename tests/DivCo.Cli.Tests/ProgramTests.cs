@@ -1,0 +1,95 @@
+using System.Diagnostics;
+using DivCo.Cli.Tests.Spec;
+
+namespace DivCo.Cli.Tests;
+
+/// <summary>The program as a real process, on machines that lack something.</summary>
+public sealed class ProgramTests : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("divco-program-").FullName;
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    /// <summary>Every command builds the same tree as the help, so each of these assemblies would slow all of them down.</summary>
+    [Fact]
+    public async Task The_help_needs_neither_the_server_nor_the_training()
+    {
+        string[] needed =
+        [
+            "divco",
+            "divco.dll",
+            "divco.runtimeconfig.json",
+            "DivCo.Protocol.dll",
+            "System.CommandLine.dll",
+            "Spectre.Console.dll",
+        ];
+        foreach (var file in needed)
+        {
+            File.Copy(Path.Combine(AppContext.BaseDirectory, file), Path.Combine(_folder, file));
+        }
+
+        var help = await RunAsync(_folder, [], "--help");
+        Assert.Equal((0, ""), (help.Code, help.Error));
+    }
+
+    [Fact]
+    public async Task A_client_needs_no_libtorch()
+    {
+        Photos.Write(Path.Combine(_folder, "photos"));
+        Dictionary<string, string> without = new() { ["DIVCO_LIBTORCH"] = _folder };
+        Assert.Equal(0, (await RunAsync(AppContext.BaseDirectory, without, "init", "photos")).Code);
+        var validate = await RunAsync(AppContext.BaseDirectory, without, "validate", "photos.yaml", "--preview");
+        Assert.Equal((0, ""), (validate.Code, validate.Error));
+    }
+
+    [Fact]
+    public async Task A_missing_data_set_is_reported_before_a_server_starts()
+    {
+        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
+        Directory.CreateDirectory(Path.Combine(_folder, "fashion-mnist"));
+        var run = await RunAsync(AppContext.BaseDirectory, new() { ["DIVCO_DATA"] = _folder }, "run", "sweep.yaml");
+
+        Assert.Equal(2, run.Code);
+        Assert.Contains("fashion-mnist", run.Error, StringComparison.Ordinal);
+        Assert.False(Directory.Exists(Path.Combine(_folder, "results")));
+    }
+
+    /// <summary>The checkpoint doesn't exist, so only the test in the child process can have found the fault.</summary>
+    [Theory]
+    [InlineData("--features")]
+    [InlineData("--perceptual")]
+    public async Task Evaluate_tests_a_network_before_it_loads_it(string option)
+    {
+        var network = Path.Combine(_folder, "broken.pt2");
+        File.WriteAllText(network, "no archive");
+        var call = await Divco.RunAsync("evaluate", "nowhere", option, network);
+
+        Assert.Equal(1, call.Code);
+        Assert.StartsWith($"divco: {option} {network}: ", call.Error, StringComparison.Ordinal);
+    }
+
+    private async Task<Divco> RunAsync(string installation, Dictionary<string, string> variables, params string[] args)
+    {
+        var start = new ProcessStartInfo(Path.Combine(installation, "divco"), args)
+        {
+            WorkingDirectory = _folder,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        foreach (var (name, value) in variables)
+        {
+            start.Environment[name] = value;
+        }
+
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        limit.CancelAfter(TimeSpan.FromMinutes(1));
+        using var process = Process.Start(start)!;
+        using var end = limit.Token.Register(() => process.Kill(entireProcessTree: true));
+        var (output, errors) = (
+            process.StandardOutput.ReadToEndAsync(limit.Token),
+            process.StandardError.ReadToEndAsync(limit.Token)
+        );
+        await process.WaitForExitAsync(limit.Token);
+        return new(process.ExitCode, await output, await errors);
+    }
+}
