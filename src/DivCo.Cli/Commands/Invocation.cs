@@ -68,6 +68,7 @@ internal sealed class Invocation(Terminal terminal)
     public static bool IsExpected(Exception failure) =>
         failure
             is IOException
+                or InvalidDataException
                 or UnauthorizedAccessException
                 or System.ComponentModel.Win32Exception
                 or TimeoutException

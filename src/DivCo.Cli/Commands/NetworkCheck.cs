@@ -3,8 +3,8 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Commands;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;

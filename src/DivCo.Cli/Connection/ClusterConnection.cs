@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 using Grpc.Net.Client;

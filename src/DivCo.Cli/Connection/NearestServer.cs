@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Text.Json;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;

@@ -101,8 +101,7 @@ internal sealed record ServerOptions
 
     public string GetSweepFolder(string sweep) => Path.Combine(Results, sweep);
 
-    public TrialFolders GetTrialFolders(TrialId trial) =>
-        new(Path.Combine(GetSweepFolder(trial.Sweep), "trials", trial.Index.ToString()));
+    public TrialFolders GetTrialFolders(TrialId trial) => TrialFolders.In(GetSweepFolder(trial.Sweep), trial.Index);
 
     /// <summary>
     /// Returns the folder of classifiers within a data folder. All commands use the same folder, so that each classifier is trained only once.
@@ -129,6 +128,9 @@ internal enum ServerRole
 
 internal readonly record struct TrialFolders(string Root)
 {
+    public static TrialFolders In(string sweepFolder, int trial) =>
+        new(Path.Combine(sweepFolder, "trials", $"{trial}"));
+
     public string Checkpoints => Path.Combine(Root, "checkpoints");
 
     public string Samples => Path.Combine(Root, "samples");

@@ -15,6 +15,10 @@ namespace DivCo.Cluster.Results;
 /// <param name="mlflow">Null if no MLflow server is configured.</param>
 internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow, TimeProvider time, ILogger log)
 {
+    public const string Summary = "sweep.json";
+
+    private const int MaxSummaryBytes = 1 << 29;
+
     /// <summary>
     /// Length of the pause after a write, as a multiple of the time that the write took. Files of large sweeps are therefore written less often.
     /// </summary>
@@ -28,6 +32,27 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     private long? _wrote;
     private ulong? _ended;
     private ulong? _complete;
+
+    /// <summary>Reads the sweep as a server last wrote it to a folder.</summary>
+    /// <exception cref="InvalidDataException">The file is missing, can't be read or is damaged. The message says which.</exception>
+    public static Sweep Read(string folder)
+    {
+        var file = new FileInfo(Path.Combine(folder, Summary));
+        try
+        {
+            var sweep =
+                file.Length <= MaxSummaryBytes
+                    ? ResultsJson.Read<Sweep>(File.ReadAllText(file.FullName))
+                    : throw new InvalidDataException($"it has more than {MaxSummaryBytes} bytes");
+            return sweep.Status?.Trials.All(trial => TrialId.TryParse(trial.Id, out _)) == true
+                ? sweep
+                : throw new InvalidDataException("it has no status, or a trial without a valid id");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        {
+            throw new InvalidDataException($"{file.FullName} can't be read: {e.Message}", e);
+        }
+    }
 
     /// <summary>
     /// Returns who submitted the sweep, according to its results folder. If the sweep's records were lost and somebody submits the sweep again, it
@@ -44,7 +69,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
 
     private static async Task<string?> FindInStatus(string folder, string name, string? otherwise)
     {
-        var path = Path.Combine(folder, "sweep.json");
+        var path = Path.Combine(folder, Summary);
         if (!File.Exists(path))
         {
             return otherwise;
@@ -104,7 +129,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
                 await History(sweep, trial).Update(trial);
             }
 
-            await Replace("sweep.json", ResultsJson.Write(sweep) + "\n");
+            await Replace(Summary, ResultsJson.Write(sweep) + "\n");
             await Replace("trials.csv", TrialsCsv.Write(sweep.Status.Trials));
             await Replace("optuna.log", OptunaJournal.Write(sweep, _histories));
 
@@ -161,7 +186,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
         return history;
     }
 
-    private TrialFolders FoldersOf(int trial) => new(Path.Combine(folder, "trials", $"{trial}"));
+    private TrialFolders FoldersOf(int trial) => TrialFolders.In(folder, trial);
 
     /// <summary>Replaces a file atomically: readers see either the old or the new content.</summary>
     private async Task Replace(string name, string content)

@@ -1,11 +1,11 @@
 using System.Security.Cryptography;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
-using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -116,24 +116,13 @@ internal sealed class SweepService(
     )
     {
         var id = Parse(request.TrialId);
-        var metrics = new MetricsReader(options.GetTrialFolders(id).Metrics, request.AfterStep);
+        var files = GetFiles(id);
         return Follow(context, async () =>
         {
             // Read the state before the file: once a trial has ended, all its reports are in the file.
             var trial = await FindTrial(id);
-            await foreach (var line in metrics.Read(context.CancellationToken))
-            {
-                await responseStream.WriteAsync(
-                    new MetricsReport
-                    {
-                        Step = line.Step,
-                        At = line.At?.ToTimestamp(),
-                        Metrics = { line.Metrics.ToDictionary() },
-                    },
-                    context.CancellationToken
-                );
-            }
-
+            var reports = files.ReadReports(request.AfterStep, context.CancellationToken);
+            await responseStream.WriteAll(reports, context.CancellationToken);
             return !request.Follow || HasEnded(trial.State);
         });
     }
@@ -210,7 +199,10 @@ internal sealed class SweepService(
         var path = Path.Combine(options.GetSweepFolder(request.Id), DecisionFile.Name);
         await (
             File.Exists(path)
-                ? FileStreaming.Send(path, responseStream, context.CancellationToken)
+                ? responseStream.WriteAll(
+                    FileStreaming.Read(path, FileStreaming.Open(path), context.CancellationToken),
+                    context.CancellationToken
+                )
                 : throw new RpcException(
                     new Grpc.Core.Status(
                         StatusCode.NotFound,
@@ -228,11 +220,11 @@ internal sealed class SweepService(
     {
         if (TrialId.TryParse(request.TrialId, out var one))
         {
-            var log = new TrialLog(options.GetTrialFolders(one).Logs);
+            var files = GetFiles(one);
             return Follow(context, async () =>
             {
                 var trial = await FindTrial(one);
-                await Send(log, one, responseStream, context.CancellationToken);
+                await responseStream.WriteAll(files.ReadLog(), context.CancellationToken);
                 return !request.Follow || HasEnded(trial.State);
             });
         }
@@ -240,7 +232,7 @@ internal sealed class SweepService(
         // If the request has the id of a sweep, send the logs of all its trials. Each pass reads the logs of trials that haven't ended. The
         // last pass reads all logs again, because servers may log something after a trial has ended.
         var (id, seen) = (RequireValidId(request.TrialId), 0ul);
-        var (logs, live) = (new Dictionary<TrialId, TrialLog>(), new HashSet<TrialId>());
+        var (logs, live) = (new Dictionary<TrialId, TrialFiles>(), new HashSet<TrialId>());
         return Follow(context, async () =>
         {
             var sweep = await GetCoordinator(id).Get(withTrials: true, changedAfter: seen)
@@ -250,31 +242,13 @@ internal sealed class SweepService(
             live.UnionWith(hasEnded ? logs.Keys : []);
             foreach (var trial in live.OrderBy(trial => trial.Index))
             {
-                logs.TryAdd(trial, new TrialLog(options.GetTrialFolders(trial).Logs));
-                await Send(logs[trial], trial, responseStream, context.CancellationToken);
+                logs.TryAdd(trial, GetFiles(trial));
+                await responseStream.WriteAll(logs[trial].ReadLog(), context.CancellationToken);
             }
 
             live.ExceptWith(sweep.Status.Trials.Where(trial => HasEnded(trial.State)).Select(trial => Parse(trial.Id)));
             return !request.Follow || hasEnded;
         });
-    }
-
-    /// <summary>Sends the lines of a trial's log that were written since the last call.</summary>
-    private static async Task Send(
-        TrialLog log,
-        TrialId trial,
-        IServerStreamWriter<LogLine> answers,
-        CancellationToken cancel
-    )
-    {
-        for (var lines = log.Read(); lines.Count > 0; lines = log.Read())
-        {
-            foreach (var line in lines)
-            {
-                line.TrialId = $"{trial}";
-                await answers.WriteAsync(line, cancel);
-            }
-        }
     }
 
     /// <summary>Calls <paramref name="turn"/> repeatedly until it returns true, the caller disconnects or this server shuts down.</summary>
@@ -331,6 +305,8 @@ internal sealed class SweepService(
 
     private async Task<Trial> FindTrial(TrialId id) =>
         await GetCoordinator(id.Sweep).Trial(id.Index) ?? throw ApiErrors.NotFound(id.ToString());
+
+    private TrialFiles GetFiles(TrialId id) => new(id, options.GetTrialFolders(id));
 
     private static TrialId Parse(string id) =>
         TrialId.TryParse(id, out var trial) ? trial : throw ApiErrors.NotFound(id);

@@ -1,6 +1,6 @@
 using System.Text;
-using System.Text.Json;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -11,7 +11,6 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>Reader of one sweep's results folder. Rebuilds the sweep's stored state from the files, without changing them.</summary>
 internal sealed class SweepResults(string id, ServerOptions options)
 {
-    private const string Summary = "sweep.json";
     private const int MaxSettingsBytes = 1 << 20;
 
     private readonly List<string> _unusable = [];
@@ -28,7 +27,7 @@ internal sealed class SweepResults(string id, ServerOptions options)
                 .EnumerateDirectories(results)
                 .Where(folder =>
                     File.Exists(Path.Combine(folder, SweepFolder.SpecName))
-                    || File.Exists(Path.Combine(folder, Summary))
+                    || File.Exists(Path.Combine(folder, SweepFiles.Summary))
                 )
                 .Select(folder => Path.GetFileName(folder))
                 .Where(SweepId.IsValid)
@@ -123,9 +122,9 @@ internal sealed class SweepResults(string id, ServerOptions options)
     {
         try
         {
-            return ResultsJson.Read<Sweep>(File.ReadAllText(Path.Combine(options.GetSweepFolder(id), Summary)));
+            return SweepFiles.Read(options.GetSweepFolder(id));
         }
-        catch (Exception e) when (e is IOException or InvalidDataException or JsonException) // protobuf throws an IOException for invalid data
+        catch (InvalidDataException)
         {
             return null; // the caller reports that nobody knows who submitted the sweep
         }

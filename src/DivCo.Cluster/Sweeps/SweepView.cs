@@ -1,4 +1,5 @@
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -121,18 +122,7 @@ internal static class SweepView
     }
 
     public static Checkpoint Create(TrialId id, CheckpointEntry entry, ServerOptions options) =>
-        new()
-        {
-            TrialId = id.ToString(),
-            Name = entry.Name,
-            Path = Path.Combine(options.GetTrialFolders(id).Checkpoints, entry.Name),
-            Step = entry.Step,
-            Epoch = entry.Epoch,
-            Metrics = { entry.Metrics },
-            WeightsSha256 = entry.WeightsSha256,
-            StateSha256 = entry.StateSha256,
-            WrittenAt = entry.WrittenAt.ToTimestamp(),
-        };
+        new TrialFiles(id, options.GetTrialFolders(id)).Describe(entry);
 
     public static Trial CreateTrial(
         string sweep,

@@ -13,6 +13,9 @@ internal sealed record FoundCheckpoints(
     IReadOnlyList<UnusableCheckpoint> Unusable
 )
 {
+    /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if there are none.</summary>
+    public string Warning => string.Concat(Unusable.Select(one => $"; {one.Name} {one.Reason}").Take(3));
+
     /// <summary>Reads a folder's checkpoints from the newest to the oldest, and stops when the others don't matter.</summary>
     /// <param name="known">The checkpoints in the trial's record.</param>
     /// <param name="read">Reads a checkpoint by its name. Throws a <see cref="CheckpointException"/> if it can't be used.</param>
@@ -67,9 +70,8 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time)
     private readonly CheckpointFolder _folder = new(folders.Checkpoints, time);
     private (string Key, FoundCheckpoints Found)? _last;
 
-    /// <summary>Message for users that names the checkpoints that the last scan couldn't use, and the reasons. Empty if there are none.</summary>
-    public string Warning =>
-        string.Concat((_last?.Found.Unusable ?? []).Select(one => $"; {one.Name} {one.Reason}").Take(3));
+    /// <summary>The <see cref="FoundCheckpoints.Warning"/> of the last scan.</summary>
+    public string Warning => _last?.Found.Warning ?? "";
 
     /// <exception cref="IOException">The folder can't be listed, or old checkpoints can't be set aside.</exception>
     public FoundCheckpoints Read(TrialState state)

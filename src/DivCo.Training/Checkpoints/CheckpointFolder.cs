@@ -251,9 +251,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     public CheckpointManifest ReadManifest(string path, string trialHash) =>
         CheckpointReader.ReadManifest(PathOf(path), trialHash, manifestSha256: null).Manifest;
 
-    /// <summary>Finds a checkpoint and its metrics, with the same checks as <see cref="ReadManifest"/>.</summary>
+    /// <summary>Finds a checkpoint and its metrics, with the same checks as <see cref="ReadManifest"/>. Without a hash, any trial's is accepted.</summary>
     /// <inheritdoc cref="ReadManifest"/>
-    public WrittenCheckpoint Find(string path, string trialHash)
+    public WrittenCheckpoint Find(string path, string? trialHash)
     {
         string folder = PathOf(path);
         (CheckpointManifest manifest, string sha256) = CheckpointReader.ReadManifest(

@@ -19,7 +19,7 @@ internal static class CheckpointReader
     /// <param name="anyName">True to accept a copy with a custom folder name.</param>
     public static (CheckpointManifest Manifest, string Sha256) ReadManifest(
         string folder,
-        string trialHash,
+        string? trialHash,
         string? manifestSha256,
         bool anyName = false
     )
@@ -173,7 +173,7 @@ internal static class CheckpointReader
         string path,
         CheckpointManifest manifest,
         (int Step, uint Epoch)? name,
-        string trialHash
+        string? trialHash
     )
     {
         int known = (manifest.Files.ContainsKey(TrialFile) ? 3 : 2) + manifest.Files.Keys.Count(IsNetwork);
@@ -213,7 +213,7 @@ internal static class CheckpointReader
             );
         }
 
-        if (manifest.TrialHash != trialHash)
+        if (trialHash is not null && manifest.TrialHash != trialHash)
         {
             throw new CheckpointException(
                 CheckpointFault.Foreign,

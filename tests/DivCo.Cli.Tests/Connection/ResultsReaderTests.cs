@@ -1,5 +1,6 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Google.Protobuf;
+using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cli.Tests.Connection;
 
@@ -30,24 +31,51 @@ public sealed class ResultsReaderTests : IDisposable
                 Trials = { trial },
             },
         };
-        Write(
-            "sweep.json",
-            new JsonFormatter(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true)).Format(sweep)
-        );
+        Write("sweep.json", ResultsJson.Write(sweep));
         Write(
             "trials/0/metrics.jsonl",
-            """{"trial":"photos-1/0","step":10,"epoch":1,"metrics":{"loss_g":2,"loss_d":null},"at":"2026-01-02T03:04:05Z"}"""
+            """{"trial":"photos-1/0","step":10,"epoch":1,"kind":"losses","metrics":{"loss_g":2,"loss_d":null},"at":"2026-01-02T03:04:05Z"}"""
                 + "\n{\"trial\":"
         );
         Write("trials/0/samples/step-000020.png", "");
         Write(
             "trials/0/logs/north.jsonl",
-            """{"at":"2026-01-02T03:04:05Z","level":"information","text":"photos-1/0 begins"}"""
+            """{"at":"2026-01-02T03:04:05Z","level":"information","text":"photos-1/0 begins"}""" + "\n"
         );
-        Write(
-            "trials/0/checkpoints/step-000020-e1/manifest.json",
-            """{"step":20,"epoch":1,"metrics":{"diversity":0.5},"weights_sha256":"ab","state_sha256":"cd","written_at":"2026-01-02T03:04:05Z"}"""
-        );
+        Save(step: 20, epoch: 1);
+    }
+
+    /// <summary>The second quorum went back to step 20, and a worker saved step 27 while it shut down. sweep.json knows none of this.</summary>
+    [Fact]
+    public async Task The_newest_checkpoint_is_the_one_on_disk_from_which_the_trial_would_continue()
+    {
+        Save(step: 30, epoch: 1);
+        var newest = Save(step: 27, epoch: 2);
+
+        var listed = await Read<ListCheckpointsResponse>("checkpoints", "list", "photos-1/0");
+        Assert.Equal(["step-000020-e1", "step-000027-e2"], listed.Checkpoints.Select(checkpoint => checkpoint.Name));
+        var trial = await Read<Trial>("get", "photos-1/0");
+        Assert.Equal((27, newest.Path), (trial.Step, trial.Checkpoint.Path));
+        Assert.Equal(newest.Manifest.WeightsSha256, trial.Checkpoint.WeightsSha256);
+    }
+
+    [Fact]
+    public async Task A_damaged_checkpoint_is_named_and_the_one_before_it_is_shown()
+    {
+        File.AppendAllText(Path.Combine(Save(step: 30, epoch: 1).Path, "manifest.json"), " ");
+        var trial = await Read<Trial>("get", "photos-1/0");
+        Assert.Equal(20, trial.Checkpoint.Step);
+        Assert.Contains("step-000030-e1", trial.Reason, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("{}")]
+    [InlineData("{\"status\": {\"trials\": [{}]}}")]
+    [InlineData("{\"status\":")]
+    public async Task A_damaged_sweep_is_listed_as_failed(string json)
+    {
+        Write("sweep.json", json);
+        Assert.Equal(State.Failed, Assert.Single((await Read<ListSweepsResponse>("list")).Sweeps).Status.State);
     }
 
     [Fact]
@@ -125,6 +153,15 @@ public sealed class ResultsReaderTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     private Task<Divco> Call(params string[] args) => Divco.RunAsync([.. args, "--results", _folder]);
+
+    private async Task<T> Read<T>(params string[] args)
+        where T : Google.Protobuf.IMessage<T>, new() => ResultsJson.Read<T>((await Call([.. args, "-o", "json"])).Out);
+
+    private WrittenCheckpoint Save(int step, uint epoch) =>
+        new CheckpointFolder(Path.Combine(_folder, "photos-1", "trials", "0", "checkpoints")).Write(
+            new TrainingSnapshot(step, [new TensorRecord("weight", [1], new float[] { step })], []),
+            new CheckpointFacts("photos-1/0", "hash", epoch, "cpu", new Dictionary<string, double>())
+        );
 
     private void Write(string name, string content)
     {

@@ -1,0 +1,288 @@
+using System.Collections.Concurrent;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using Grpc.Core;
+
+namespace DivCo.Cluster.Results;
+
+/// <summary>
+/// Answers the API's read calls from a results folder, without a server. It reads the last <c>sweep.json</c> that a server wrote, and the
+/// <see cref="TrialFiles"/> beside it. Calls that change something need a server.
+/// </summary>
+public sealed class ResultsReader(string folder) : CallInvoker
+{
+    private const int MaxPage = 1000;
+
+    /// <summary>Cache of sweeps by id, with the modification time of their files. An open browser page requests the sweeps every second.</summary>
+    private readonly ConcurrentDictionary<string, (DateTime Written, Sweep Sweep)> _read = [];
+
+    /// <summary>Returns true if a folder has results of at least one sweep.</summary>
+    public static bool HasSweeps(string folder) => Directory.Exists(folder) && Ids(folder).Any();
+
+    /// <summary>
+    /// Returns the results folder for a path: the path itself, or its parent if the path is the folder of a single sweep.
+    /// </summary>
+    public static string FolderOf(string path)
+    {
+        var full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+        return File.Exists(Path.Combine(full, SweepFiles.Summary)) ? Path.GetDirectoryName(full)! : full;
+    }
+
+    public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
+        Method<TRequest, TResponse> method,
+        string? host,
+        CallOptions options,
+        TRequest request
+    ) =>
+        new(
+            Task.Run(() => (TResponse)Answer(request)),
+            Task.FromResult(new Metadata()),
+            () => Status.DefaultSuccess,
+            () => [],
+            () => { }
+        );
+
+    public override AsyncServerStreamingCall<TResponse> AsyncServerStreamingCall<TRequest, TResponse>(
+        Method<TRequest, TResponse> method,
+        string? host,
+        CallOptions options,
+        TRequest request
+    )
+    {
+        var cancel = options.CancellationToken;
+        IAsyncEnumerable<object> answers = request switch
+        {
+            HistoryRequest history => GetFiles(history.TrialId).ReadReports(history.AfterStep, cancel),
+            LogsRequest logs => ListIds(logs.TrialId).ToAsyncEnumerable().SelectMany(id => GetFiles(id).ReadLog()),
+            DownloadSampleRequest sample => GetFiles(sample.TrialId).ReadSample(sample, cancel),
+            DownloadCheckpointRequest download => GetFiles(download.TrialId)
+                .ReadCheckpoint(download.Name, () => Task.FromResult(ListCheckpoints(download.TrialId)), cancel),
+            _ => throw NeedsServer(),
+        };
+        return new(
+            new Answers<TResponse>(answers.GetAsyncEnumerator(cancel)),
+            Task.FromResult(new Metadata()),
+            () => Status.DefaultSuccess,
+            () => [],
+            () => { }
+        );
+    }
+
+    public override TResponse BlockingUnaryCall<TRequest, TResponse>(
+        Method<TRequest, TResponse> method,
+        string? host,
+        CallOptions options,
+        TRequest request
+    ) => throw NeedsServer();
+
+    public override AsyncClientStreamingCall<TRequest, TResponse> AsyncClientStreamingCall<TRequest, TResponse>(
+        Method<TRequest, TResponse> method,
+        string? host,
+        CallOptions options
+    ) => throw NeedsServer();
+
+    public override AsyncDuplexStreamingCall<TRequest, TResponse> AsyncDuplexStreamingCall<TRequest, TResponse>(
+        Method<TRequest, TResponse> method,
+        string? host,
+        CallOptions options
+    ) => throw NeedsServer();
+
+    /// <summary>Reads a sweep. If its file can't be read, returns a failed sweep with the reason, so that the other sweeps are still shown.</summary>
+    private Sweep ReadOrExplain(string id)
+    {
+        try
+        {
+            return GetSweep(id, withTrials: false);
+        }
+        catch (RpcException e)
+        {
+            return new Sweep
+            {
+                Id = id,
+                Spec = new SweepSpec { Name = id },
+                Status = new SweepStatus { State = State.Failed, Reason = e.Status.Detail },
+            };
+        }
+    }
+
+    private object Answer(object request) =>
+        request switch
+        {
+            GetSweepRequest sweep => GetSweep(sweep.Id, !sweep.WithoutTrials),
+            ListSweepsRequest => new ListSweepsResponse
+            {
+                Sweeps = { Ids(folder).Order(StringComparer.Ordinal).Select(ReadOrExplain) },
+            },
+            GetTrialRequest trial => WithNewestCheckpoint(Find(trial.Id)),
+            ListTrialsRequest trials => Page(trials),
+            ListCheckpointsRequest checkpoints => new ListCheckpointsResponse
+            {
+                Checkpoints = { ListCheckpoints(checkpoints.TrialId) },
+            },
+            GetAccessRequest => new Access { Name = Environment.UserName, Role = "viewer" },
+            ListSamplesRequest samples => new ListSamplesResponse
+            {
+                Samples = { GetFiles(samples.TrialId).ListSamples() },
+            },
+            _ => throw NeedsServer(),
+        };
+
+    /// <summary>Returns a page of trials like a server does, with the requested states and order.</summary>
+    private ListTrialsResponse Page(ListTrialsRequest request)
+    {
+        var sweep = Read(request.SweepId);
+        var trials = sweep.Status.Trials.Where(trial =>
+            (request.States.Count == 0 || request.States.Contains(trial.State))
+            && (request.ChangedAfter == 0 || trial.Revision > request.ChangedAfter)
+        );
+        if (request.OrderBy == "value")
+        {
+            trials = trials.OrderBy(trial => trial.HasRank ? trial.Rank : int.MaxValue);
+        }
+
+        var from = int.TryParse(request.PageToken, out var next) ? next : 0;
+        var size = request.PageSize == 0 ? MaxPage : request.PageSize;
+        var page = trials.Skip(from).Take(size + 1).ToList();
+        return new ListTrialsResponse
+        {
+            Trials = { page.Take(size).Select(WithNewestCheckpoint) },
+            NextPageToken = page.Count > size ? $"{from + size}" : "",
+            Revision = sweep.Status.Revision,
+        };
+    }
+
+    private Sweep GetSweep(string id, bool withTrials)
+    {
+        var sweep = Read(id).Clone();
+        sweep.Status.Trials.Clear();
+        sweep.Status.Trials.AddRange(withTrials ? Read(id).Status.Trials.Select(WithNewestCheckpoint) : []);
+        return sweep;
+    }
+
+    /// <summary>Returns a copy of a trial with the checkpoint that is on disk. A worker that shuts down saves one after the last sweep.json.</summary>
+    private Trial WithNewestCheckpoint(Trial written)
+    {
+        var id = TrialId.Parse(written.Id);
+        var found = FindCheckpoints(id);
+        var newest = CheckpointEntry.ToHistory(found.Intact).LastOrDefault();
+        return new Trial(written)
+        {
+            Checkpoint = newest is null ? null : GetFiles(id).Describe(newest),
+            Step = Math.Max(written.Step, newest?.Step ?? 0),
+            Reason = written.Reason.EndsWith(found.Warning, StringComparison.Ordinal)
+                ? written.Reason
+                : written.Reason + found.Warning,
+        };
+    }
+
+    private IReadOnlyList<Checkpoint> ListCheckpoints(string trialId)
+    {
+        var files = GetFiles(trialId);
+        return [.. CheckpointEntry.ToHistory(FindCheckpoints(TrialId.Parse(trialId)).Intact).Select(files.Describe)];
+    }
+
+    /// <summary>Reads the manifests of a trial's checkpoints. The weights are verified by the command that loads them.</summary>
+    private FoundCheckpoints FindCheckpoints(TrialId id)
+    {
+        var checkpoints = new CheckpointFolder(GetFolders(id).Checkpoints);
+        return FoundCheckpoints.Read(checkpoints.ListNames(), known: [], name =>
+            CheckpointEntry.From(checkpoints.Find(name, trialHash: null))
+        );
+    }
+
+    /// <summary>Returns the content of sweep.json. The object is cached, so don't change it.</summary>
+    private Sweep Read(string id)
+    {
+        var file = new FileInfo(Path.Combine(folder, id, SweepFiles.Summary));
+        if (!SweepId.IsValid(id) || !file.Exists)
+        {
+            throw NotFound($"sweep {id}");
+        }
+
+        try
+        {
+            if (!_read.TryGetValue(id, out var known) || known.Written != file.LastWriteTimeUtc)
+            {
+                _read[id] = known = (file.LastWriteTimeUtc, Relocate(SweepFiles.Read(file.DirectoryName!), id));
+            }
+
+            return known.Sweep;
+        }
+        catch (InvalidDataException e)
+        {
+            throw new RpcException(new Status(StatusCode.DataLoss, e.Message));
+        }
+    }
+
+    /// <summary>Updates the id and the paths of a sweep, because its folder may have been copied or moved since a server wrote it.</summary>
+    private Sweep Relocate(Sweep sweep, string id)
+    {
+        (sweep.Id, sweep.Status.Results) = (id, Path.Combine(folder, id));
+        sweep.Status.Best = Rename(sweep.Status.Best);
+        foreach (var member in sweep.Status.Front)
+        {
+            member.TrialId = Rename(member.TrialId);
+        }
+
+        foreach (var trial in sweep.Status.Trials)
+        {
+            trial.Id = Rename(trial.Id);
+            var samples = GetFolders(TrialId.Parse(trial.Id)).Samples;
+            trial.Sample = trial.Sample == "" ? "" : Path.Combine(samples, Path.GetFileName(trial.Sample));
+        }
+
+        if (sweep.Status.State is State.Running or State.Stopping or State.Queued)
+        {
+            sweep.Status.Reason =
+                $"its servers have shut down; to resume it, run 'divco run FILE --id {id}'; last status: {sweep.Status.Reason}";
+        }
+
+        return sweep;
+
+        string Rename(string trial) => TrialId.TryParse(trial, out var old) ? $"{new TrialId(id, old.Index)}" : trial;
+    }
+
+    private Trial Find(string id) =>
+        Read(TrialId.TryParse(id, out var trial) ? trial.Sweep : id).Status.Trials.FirstOrDefault(one => one.Id == id)
+        ?? throw NotFound($"trial {id}");
+
+    /// <summary>Returns the id of a trial, or for the id of a sweep, those of all its trials.</summary>
+    private IEnumerable<TrialId> ListIds(string id) =>
+        TrialId.TryParse(id, out _)
+            ? [TrialId.Parse(Find(id).Id)]
+            : Read(id).Status.Trials.Select(trial => TrialId.Parse(trial.Id));
+
+    private TrialFiles GetFiles(string trialId) => GetFiles(TrialId.Parse(Find(trialId).Id));
+
+    private TrialFiles GetFiles(TrialId id) => new(id, GetFolders(id));
+
+    private TrialFolders GetFolders(TrialId id) => TrialFolders.In(Path.Combine(folder, id.Sweep), id.Index);
+
+    private static IEnumerable<string> Ids(string folder) =>
+        Directory
+            .EnumerateDirectories(folder)
+            .Where(place => File.Exists(Path.Combine(place, SweepFiles.Summary)))
+            .Select(place => Path.GetFileName(place))
+            .Where(SweepId.IsValid);
+
+    private RpcException NotFound(string what) =>
+        new(new Status(StatusCode.NotFound, $"there is no {what} in {folder}, and no server is running"));
+
+    private static RpcException NeedsServer() =>
+        new(
+            new Status(
+                StatusCode.FailedPrecondition,
+                "this command needs a running server; start one in this folder with 'divco serve', or name one with --server"
+            )
+        );
+
+    private sealed class Answers<T>(IAsyncEnumerator<object> answers) : IAsyncStreamReader<T>
+    {
+        public T Current => (T)answers.Current;
+
+        public Task<bool> MoveNext(CancellationToken cancellationToken) => answers.MoveNextAsync().AsTask();
+    }
+}
