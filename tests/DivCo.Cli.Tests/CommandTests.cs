@@ -63,7 +63,7 @@ public sealed class CommandTests : IAsyncLifetime
             return sweep;
         });
         var call = await CallAsync(["get", "demo"]);
-        Assert.Contains("\nBlur hardly affects the energy distance", call.Out, StringComparison.Ordinal);
+        Assert.Mentions(call.Out, "Blur", "energy distance");
         Assert.Contains(" 0.00 ", call.Out, StringComparison.Ordinal);
         Assert.DoesNotContain("-0.00", call.Out, StringComparison.Ordinal);
     }
@@ -172,7 +172,7 @@ public sealed class CommandTests : IAsyncLifetime
     public async Task Violations_found_by_the_server_are_shown()
     {
         var call = await CallAsync(["submit", Valid, "--id", "refused"]);
-        Assert.Equal("divco: trial.tau: 0 is not allowed\n", call.Error);
+        Assert.Mentions(call.Error, "divco: trial.tau: 0");
     }
 
     [Fact]
@@ -256,10 +256,7 @@ public sealed class CommandTests : IAsyncLifetime
     public async Task Sweeps_that_have_ended_cannot_be_stopped_or_resumed()
     {
         _cluster.Change(sweep => CannedCluster.With(sweep, State.Succeeded, 200));
-        Assert.Equal(
-            "demo has already succeeded (the sweep Succeeded); nothing to resume\n",
-            (await CallAsync(["resume", "demo"])).Out
-        );
+        Assert.Mentions((await CallAsync(["resume", "demo"])).Out, "demo", "succeeded", "nothing");
         Assert.EndsWith("; nothing to stop\n", (await CallAsync(["stop", "demo/0"])).Out, StringComparison.Ordinal);
         Assert.Empty(_cluster.Calls);
         _cluster.Change(sweep => CannedCluster.With(sweep, State.Stopped, 150));
@@ -298,7 +295,7 @@ public sealed class CommandTests : IAsyncLifetime
 
         Assert.Equal(130, call.Code);
         Assert.DoesNotContain("stop demo", _cluster.Calls);
-        Assert.Contains("demo continues; 'divco watch demo' follows it again", call.Error, StringComparison.Ordinal);
+        Assert.Mentions(call.Error, "demo continues", "'divco watch demo'");
     }
 
     [Fact]

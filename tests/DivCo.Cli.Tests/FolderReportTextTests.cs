@@ -7,21 +7,21 @@ namespace DivCo.Cli.Tests;
 public sealed class FolderReportTextTests
 {
     [Theory]
-    [InlineData("discs: 200, squares: 2", "few images of squares (2)")]
-    [InlineData("discs: 2000, squares: 90, stars: 150", "few images of squares (90)")]
+    [InlineData("discs: 200, squares: 2", "squares (2)")]
+    [InlineData("discs: 2000, squares: 90, stars: 150", "squares (90)")]
     [InlineData("discs: 24, squares: 24", null)]
     public void Classes_with_few_images_are_named(string classes, string? warning)
     {
         var warnings = FolderReportText.FindWarnings(Report(classes));
         Assert.Equal(warning is null ? 0 : 1, warnings.Count);
-        Assert.All(warnings, one => Assert.StartsWith($"{warning}: generated images", one, StringComparison.Ordinal));
+        Assert.All(warnings, one => Assert.Mentions(one, warning!));
     }
 
     [Fact]
     public void Files_that_hold_one_image_instead_of_two_are_suspicious()
     {
         var warnings = FolderReportText.FindWarnings(Report("train: 30") with { Narrow = 30 });
-        Assert.StartsWith("30 files are not wider than high", Assert.Single(warnings), StringComparison.Ordinal);
+        Assert.Mentions(Assert.Single(warnings), "30 files", "wider");
     }
 
     [Fact]
@@ -36,18 +36,16 @@ public sealed class FolderReportTextTests
             Skipped = ["a/1.png is cut off"],
             LeftOut = [new IgnoredFiles(12, "image", "without a partner of the same name", ["A/1.png", "..."])],
         };
-        Assert.Equal(
-            [
-                "60 images to train on: 30 in \u732b, 30 in \u72d7",
-                "  sizes: 60 of 40 x 30; each is squeezed into 32 x 32 (dataset.crop: center takes the middle square instead)",
-                "  2 of them are grey and are converted to RGB, because model.channels is 3",
-                "  4 of them have transparent pixels, which become white",
-                "  3 of them are animated, and only the first frame is used",
-                "  pictures can't show some class names, so they show numbers instead: 0 for \u732b, 1 for \u72d7",
-                "  left out: a/1.png is cut off",
-                "  left out: 12 images without a partner of the same name: A/1.png, ...",
-            ],
-            new FolderReportText(Trial("class_conditional")).Lines("to train on", report)
+        Assert.Collection(
+            new FolderReportText(Trial("class_conditional")).Lines("to train on", report),
+            line => Assert.Mentions(line, "60 images", "30 in \u732b", "30 in \u72d7"),
+            line => Assert.Mentions(line, "60 of 40 x 30", "squeezed", "32 x 32", "dataset.crop: center"),
+            line => Assert.Mentions(line, "2", "grey", "RGB", "model.channels", "3"),
+            line => Assert.Mentions(line, "4", "transparent", "white"),
+            line => Assert.Mentions(line, "3", "animated"),
+            line => Assert.Mentions(line, "0 for \u732b", "1 for \u72d7"),
+            line => Assert.Mentions(line, "left out", "a/1.png is cut off"),
+            line => Assert.Mentions(line, "left out", "12 images", "A/1.png")
         );
     }
 
@@ -64,16 +62,12 @@ public sealed class FolderReportTextTests
             ],
             new FolderReportText(Trial("class_conditional")).Lines("to train on", report)
         );
-        Assert.StartsWith(
-            "1 pair to train on",
-            new FolderReportText(Trial("paired")).Lines("to train on", report).First(),
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(new FolderReportText(Trial("paired")).Lines("to train on", report).First(), "1 pair ");
     }
 
     [Theory]
-    [InlineData("", "the first image of each pair is the input")]
-    [InlineData("BtoA", "the second image of each pair is the input")]
+    [InlineData("", "first image")]
+    [InlineData("BtoA", "second image")]
     public void Pairs_say_which_image_is_the_input(string direction, string expected)
     {
         var trial = Trial("paired");

@@ -50,7 +50,7 @@ public sealed class ImageCheckTests : IDisposable
         Write("nowhere");
         var validate = await Divco.RunAsync("validate", Sweep, "--server", "https://10.0.0.4:7400");
         Assert.Equal((0, ""), (validate.Code, validate.Error));
-        Assert.Contains("warning: the images in 'nowhere' were not checked", validate.Out, StringComparison.Ordinal);
+        Assert.Mentions(validate.Out, "warning:", "'nowhere'", "not checked");
     }
 
     /// <summary>

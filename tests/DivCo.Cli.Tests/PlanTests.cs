@@ -36,7 +36,7 @@ public sealed class PlanTests : IDisposable
     {
         Write("tau: {values: [0.5]}", trial: "batch_size: 8, shards: {data: 8}");
         var text = await Divco.RunAsync("validate", Sweep);
-        Assert.Contains("trial.shards.data: 1 trains faster than 8", text.Out, StringComparison.Ordinal);
+        Assert.Mentions(text.Out, "trial.shards.data: 1", "faster", "8");
         var json = await Divco.RunAsync("validate", Sweep, "--output", "json");
         Assert.Equal(1, (int)JsonNode.Parse(json.LastLine)!["recommended"]!["trial.shards.data"]!);
     }

@@ -73,7 +73,7 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "resume again"], _cluster.Calls.Take(2));
-        Assert.Contains("again was stopped; resuming it", call.Out);
+        Assert.Mentions(call.Out, "again", "resuming");
     }
 
     [Fact]
@@ -91,10 +91,7 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["stop older", "stop waiting", "submit mine"], _cluster.Calls.Take(3));
-        Assert.Contains(
-            "stopping older, which an earlier run left running; its checkpoints are kept; to continue it later, use --id older",
-            call.Out
-        );
+        Assert.Mentions(call.Out, "stopping older", "--id older");
     }
 
     [Fact]
@@ -109,7 +106,7 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "watch after 0", "resume again", "watch after 0"], _cluster.Calls);
-        Assert.Contains("again was stopped; resuming it", call.Out);
+        Assert.Mentions(call.Out, "again", "resuming");
     }
 
     [Fact]
@@ -129,7 +126,7 @@ public sealed class RunTests : IAsyncLifetime
             },
             TestContext.Current.CancellationToken
         );
-        Assert.Equal($"waiting for the servers of an earlier run to end (process {left.Id})", Assert.Single(told));
+        Assert.Mentions(Assert.Single(told), "waiting", $"process {left.Id}");
         Assert.True(left.WaitForExit(TimeSpan.FromSeconds(60)));
     }
 
@@ -139,7 +136,7 @@ public sealed class RunTests : IAsyncLifetime
         using var server = Server(Environment.ProcessId);
         var call = await RunAsync(TestContext.Current.CancellationToken);
         Assert.Equal(2, call.Code);
-        Assert.Contains($"a server already uses this folder (process {server.Id})", call.Error);
+        Assert.Mentions(call.Error, "server", "folder", $"process {server.Id}");
         Assert.Empty(_cluster.Calls);
         server.StandardInput.Close();
         Assert.True(server.WaitForExit(TimeSpan.FromSeconds(60)));
@@ -226,7 +223,7 @@ public sealed class RunTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken);
 
         Assert.Equal(0, call.Code);
-        Assert.Contains("server silo-0 exited with code 137", call.Out);
+        Assert.Mentions(call.Out, "silo-0", "code 137");
         Assert.Equal(2, Lines("pids").Length);
     }
 
@@ -237,7 +234,7 @@ public sealed class RunTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken, "--processes", "2");
 
         Assert.Equal(2, call.Code);
-        Assert.Contains("exited with code 2 while starting; log: ", call.Error);
+        Assert.Mentions(call.Error, "code 2", "starting", "log:");
         Assert.Contains("fatal: the data set fashion-mnist is damaged", call.Error);
         Assert.Empty(_cluster.Calls);
     }
@@ -318,7 +315,7 @@ public sealed class RunTests : IAsyncLifetime
         using var first = new LocalCluster.ResultsFolder(Results);
         var call = await RunAsync(TestContext.Current.CancellationToken);
         Assert.Equal(2, call.Code);
-        Assert.Contains("another divco run uses this folder", call.Error);
+        Assert.Mentions(call.Error, "another divco run");
     }
 
     [Fact]

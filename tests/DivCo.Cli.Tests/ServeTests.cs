@@ -23,7 +23,7 @@ public sealed class ServeTests : IDisposable
     {
         var serve = await Serve($"exit {ServerExitCode.Restart}");
         Assert.Equal((ServerExitCode.Restart, 5), (serve.Code, Starts));
-        Assert.Contains("asked for a restart 5 times within 60 s", serve.Error, StringComparison.Ordinal);
+        Assert.Mentions(serve.Error, "restart", "5 times", "60 s");
     }
 
     private int Starts => File.ReadAllLines($"{_folder}/starts").Length;

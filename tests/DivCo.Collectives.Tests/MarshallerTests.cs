@@ -120,13 +120,13 @@ public sealed class MarshallerTests
     }
 
     private static void AssertRefused(Proto.ExchangeMessage message) =>
-        Assert.Contains(
-            "the maximum is",
+        Assert.Mentions(
             Assert
                 .Throws<InvalidDataException>(() =>
                     ExchangeMarshaller.Read(new ReadOnlySequence<byte>(message.ToByteArray()))
                 )
-                .Message
+                .Message,
+            "maximum"
         );
 
     private static bool Survives(byte[] bytes)

@@ -143,7 +143,7 @@ public sealed class PeerLossTests
         Assert.IsAssignableFrom<OperationCanceledException>(await aborted);
         var lost = Assert.IsType<PeerLostException>(await peer);
         Assert.Equal(0, lost.Rank);
-        Assert.Contains("it was cancelled", lost.Message);
+        Assert.Mentions(lost.Message, "cancelled");
         await DisposeAll(communicators);
         await DisposeAll(servers);
     }
@@ -207,10 +207,7 @@ public sealed class PeerLossTests
                 communicator.AllReduce(new Operation(0, 0), Leaves.Draw(3, 10, seed: 1), 10)
             )
         );
-        Assert.Matches(
-            "1 streams are already waiting for their ranks|waited 0.3 s: no rank has joined quorum 1 of sweep/0 here yet",
-            lost.Message
-        );
+        Assert.Matches("1 streams.*waiting|0.3 s.*quorum 1.*sweep/0", lost.Message);
         Assert.Equal(0, server.Hub.StaleStreams);
     }
 

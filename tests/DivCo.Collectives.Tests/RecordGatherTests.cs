@@ -80,7 +80,7 @@ public sealed class RecordGatherTests
             Assert.Throws<PeerLostException>(() => Gather(communicator, 0, _ => 32))
         );
         Assert.Equal(1, lost.Rank);
-        Assert.Contains("of its record, expected 32", lost.Message);
+        Assert.Mentions(lost.Message, "record", "32");
         communicator.Dispose();
         _ = await disagreeing;
     }

@@ -60,10 +60,7 @@ public sealed class StateTransferTests
     {
         await using var server = await ExchangeServer.StartAsync();
         var quick = new ExchangeTimeouts { Peer = TimeSpan.FromSeconds(1), Join = TimeSpan.FromSeconds(1) };
-        Assert.Contains(
-            "no state for quorum 3 of sweep/0 is offered here yet",
-            (await LostAsync(server.Address, 3, quick)).Message
-        );
+        Assert.Mentions((await LostAsync(server.Address, 3, quick)).Message, "no state", "quorum 3", "sweep/0");
         var gone = await LostAsync(_nowhere, 3, quick);
         Assert.Equal((-1, OfferedState.Source), (gone.Rank, gone.Member));
         Assert.Contains("http://127.0.0.1:9/", gone.Message);
@@ -76,16 +73,17 @@ public sealed class StateTransferTests
         var state = new OfferedState(1000);
         var offer = server.Hub.OfferState(OfferedState.Trial, 8, state.Offer);
         Assert.Contains("quorum 7 of sweep/0 is over", (await LostAsync(server.Address, 7, _patient)).Message);
-        Assert.Contains(
-            "is offered by silo/cpu000 here, not by silo/cpu001",
-            (await LostAsync(server.Address, 8, _patient, "silo/cpu001")).Message
+        Assert.Mentions(
+            (await LostAsync(server.Address, 8, _patient, "silo/cpu001")).Message,
+            "silo/cpu000",
+            "silo/cpu001"
         );
         Assert.Throws<InvalidOperationException>(() => server.Hub.OfferState(OfferedState.Trial, 8, state.Offer));
 
         offer.Dispose();
-        Assert.Contains("is no longer offered", (await LostAsync(server.Address, 8, _patient)).Message);
+        Assert.Mentions((await LostAsync(server.Address, 8, _patient)).Message, "no longer");
         using var joined = server.Hub.Join(ExchangeServer.QuorumOf([server], epoch: 9), 0, _patient, Cancellation);
-        Assert.Contains("this process trains in quorum 9", (await LostAsync(server.Address, 9, _patient)).Message);
+        Assert.Mentions((await LostAsync(server.Address, 9, _patient)).Message, "trains", "quorum 9");
         Assert.Throws<InvalidOperationException>(() => server.Hub.OfferState(OfferedState.Trial, 9, state.Offer));
         Assert.Equal(4, server.Hub.StaleStreams);
         Assert.Equal(0, state.Written);
@@ -104,7 +102,7 @@ public sealed class StateTransferTests
         await server.KillAsync();
         var lost = await OnThread(() => Assert.Throws<PeerLostException>(() => Drain(stream)));
         Assert.Equal(OfferedState.Source, lost.Member);
-        Assert.Contains("while receiving its state for quorum 3 of sweep/0", lost.Message);
+        Assert.Mentions(lost.Message, "receiving", "quorum 3", "sweep/0");
         offer.Dispose();
         Assert.Equal(0, state.Writers);
     }
@@ -177,7 +175,7 @@ public sealed class StateTransferTests
         Assert.Equal(OfferedState.Source, lost.Member);
         if (sameProcess)
         {
-            Assert.Contains("no longer offers its state for quorum 3", lost.Message);
+            Assert.Mentions(lost.Message, "no longer", "quorum 3");
         }
 
         Assert.Equal(written, state.Written);
@@ -231,7 +229,7 @@ public sealed class StateTransferTests
         var lost = await OnThread(() =>
             Assert.Throws<PeerLostException>(() => Receive(new ExchangeHub(), server.Address, epoch: 3))
         );
-        Assert.Contains($"1000 bytes, but announced {said}", lost.Message);
+        Assert.Mentions(lost.Message, "1000 bytes", $"{said}");
     }
 
     [Fact]

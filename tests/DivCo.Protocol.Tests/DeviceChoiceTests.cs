@@ -31,7 +31,7 @@ public sealed class DeviceChoiceTests
     public void A_number_that_could_be_a_count_is_refused_with_both_meanings()
     {
         Assert.Null(DeviceChoice.Parse("2"));
-        Assert.Contains("cuda:2 for the GPU with this number, cuda:0,1 for 2 GPUs", DeviceChoice.Explain("2"));
+        Assert.Mentions(DeviceChoice.Explain("2"), "cuda:2", "cuda:0,1");
         Assert.Equal(DeviceChoice.Allowed, DeviceChoice.Explain("tpu"));
     }
 

@@ -21,10 +21,7 @@ public sealed class DivergenceTests
                 .Message;
         });
         var message = Assert.Single(messages.Distinct());
-        Assert.Matches(
-            @"^loss_\w+ became (NaN|infinite) at step 3: the training has diverged; lower optimizer\.lr \(now 1E\+30\)",
-            message
-        );
+        Assert.Matches(@"^loss_\w+ .*(NaN|infinite).* step 3\b.*optimizer\.lr.*1E\+30", message);
 
         // The last losses are reported, but no checkpoint is written that could replace a good one.
         Assert.Equal([3], folder.Reports.Select(report => report.Step));

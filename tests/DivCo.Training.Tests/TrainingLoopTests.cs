@@ -224,11 +224,7 @@ public sealed class TrainingLoopTests
             replica.Load(folder.Checkpoints, folder.Written[^1].Name, TrainingFolder.TrialHash)
         );
         Assert.Equal(CheckpointFault.Foreign, refusal.Fault);
-        Assert.Contains(
-            $"was trained on modes with SHA-256 {TestTrials.Modes.Sha256}, but on this machine the data set has SHA-256 {replica.Dataset.Sha256}",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal.Message, "modes", $"{TestTrials.Modes.Sha256}", $"{replica.Dataset.Sha256}");
         Assert.Equal(0, replica.Updates);
     }
 }

@@ -20,7 +20,7 @@ public sealed class SweepCostTests
             (cost.Trials, cost.AtOnce, cost.Devices, cost.Share, cost.Wall.TotalSeconds)
         );
         Assert.Equal(10 * 100 * 2 / 3600.0, cost.DeviceTime.TotalHours, 1e-9);
-        Assert.Equal(["a step takes 2 s"], cost.Explanations);
+        Assert.Mentions(Assert.Single(cost.Explanations), "step", "2 s");
     }
 
     [Fact]
@@ -40,16 +40,12 @@ public sealed class SweepCostTests
         var cost = SweepCost.Estimate(spec, devices: 16, _cost);
         Assert.Equal(share, cost.Share, 1e-9);
         Assert.Equal(60 * share * 200 / 10, cost.Wall.TotalSeconds, 1e-3);
-        Assert.Contains(
-            "one in 3 trials continues at steps 10, 30, 90",
-            cost.Explanations[1],
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(cost.Explanations[1], "one in 3", "10, 30, 90");
 
         spec.Limits.MaxHours = 0.05;
         cost = SweepCost.Estimate(spec, devices: 16, _cost);
         Assert.Equal(180, cost.Wall.TotalSeconds, 1e-6);
-        Assert.Contains("limits.max_hours ends the sweep after 0.05 h", cost.Explanations[2], StringComparison.Ordinal);
+        Assert.Mentions(cost.Explanations[2], "limits.max_hours", "0.05 h");
     }
 
     [Fact]

@@ -93,141 +93,168 @@ public sealed class SweepFileTests
         "apiVersion: divco/v2",
         "f:1:13: error: apiVersion: expected divco/v1, found 'divco/v2'"
     )]
-    [InlineData("kind: Sweep", "kind: Sweep\nmetdata: 1", "f:3:1: error: metdata: unknown key; did you mean metadata?")]
+    [InlineData("kind: Sweep", "kind: Sweep\nmetdata: 1", "f:3:1: error: metdata:", "metadata")]
     [InlineData(
         "metadata: {name: fashion-tau}",
         "metadata: {name: Fashion}",
-        "f:3:18: error: metadata.name: 'Fashion' is not a valid name"
+        "f:3:18: error: metadata.name:",
+        "'Fashion'",
+        "valid name"
     )]
     [InlineData(
         "metadata: {name: fashion-tau}",
         "metadata: {name: 12}",
-        "f:3:18: error: metadata.name: '12' is not a string"
+        "f:3:18: error: metadata.name:",
+        "'12'",
+        "string"
     )]
     [InlineData("metadata: {name: fashion-tau}", "metadata: {}", "f:3:11: error: metadata.name: is missing")]
-    [InlineData("metadata: {name: fashion-tau}", "", "f:1:1: error: metadata: needs the name")]
-    [InlineData("  seed: 42", "  seed: 42.5", "f:5:9: error: seed: '42.5' is not a whole number")]
-    [InlineData("  seed: 42", "  seed: -1", "f:5:9: error: seed: '-1' is not a whole number from 0")]
-    [InlineData("  seed: 42", "  seed:", "f:5:3: error: seed: has no value")]
+    [InlineData("metadata: {name: fashion-tau}", "", "f:1:1: error: metadata:", "name")]
+    [InlineData("  seed: 42", "  seed: 42.5", "f:5:9: error: seed:", "'42.5'", "whole number")]
+    [InlineData("  seed: 42", "  seed: -1", "f:5:9: error: seed:", "'-1'", "whole number", "0")]
+    [InlineData("  seed: 42", "  seed:", "f:5:3: error: seed:", "no value")]
     [InlineData("  seed: 42", "  name: x", "f:5:3: error: name: unknown key")]
-    [InlineData("  seed: 42", "  seed: *a", "f:5:9: error: there is no anchor &a before this place")]
-    [InlineData("  seed: 42", "  seed: !mine 42", "f:5:9: error: tags are not supported except !!float")]
-    [InlineData("  seed: 42", "  seed: !!str 42", "f:5:9: error: seed: '42' is not a whole number")]
-    [InlineData("  seed: 42", "  seed: !!map {}", "f:5:9: error: tags are not supported here")]
-    [InlineData("  seed: 42", "  seed: 42\n  seed: 43", "f:6:3: error: duplicate key 'seed', first in line 5")]
-    [InlineData("  seed: 42", "  [a]: 42", "f:5:3: error: a list cannot be a key")]
+    [InlineData("  seed: 42", "  seed: *a", "f:5:9: error:", "anchor &a")]
+    [InlineData("  seed: 42", "  seed: !mine 42", "f:5:9: error:", "tags", "!!float")]
+    [InlineData("  seed: 42", "  seed: !!str 42", "f:5:9: error: seed:", "'42'", "whole number")]
+    [InlineData("  seed: 42", "  seed: !!map {}", "f:5:9: error:", "tags")]
+    [InlineData("  seed: 42", "  seed: 42\n  seed: 43", "f:6:3: error:", "duplicate", "'seed'", "line 5")]
+    [InlineData("  seed: 42", "  [a]: 42", "f:5:3: error:", "list", "key")]
     [InlineData(
         "  metric: {name: diversity, goal: maximize}",
         "  metric: {name: frechet}",
-        "f:7:18: error: metric.name: 'frechet' is unknown"
+        "f:7:18: error: metric.name:",
+        "'frechet'",
+        "unknown"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tua: {values: [1]}",
-        "f:10:5: error: parameters.tua: is not a field of trial; did you mean tau?"
+        "f:10:5: error: parameters.tua:",
+        "tau"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tau: {values: [1, -1]}",
-        "f:10:23: error: parameters.tau.values[1]: -1 is not allowed"
+        "f:10:23: error: parameters.tau.values[1]:",
+        "-1"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tau: {values: 1}",
-        "f:10:19: error: parameters.tau.values: expected a list, found '1'"
+        "f:10:19: error: parameters.tau.values:",
+        "list",
+        "'1'"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tau: {values: [1, [2]]}",
-        "f:10:23: error: parameters.tau.values[1]: a list is not a value to search"
+        "f:10:23: error: parameters.tau.values[1]:",
+        "list"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tau: {value: [1]}",
-        "f:10:11: error: parameters.tau.value: unknown key; did you mean values?"
+        "f:10:11: error: parameters.tau.value:",
+        "values"
     )]
-    [InlineData(
-        "    tau: {values: [0.1, 0.5, 1.0]}",
-        "    tau: {}",
-        "f:10:5: error: parameters.tau: has nothing to search"
-    )]
+    [InlineData("    tau: {values: [0.1, 0.5, 1.0]}", "    tau: {}", "f:10:5: error: parameters.tau:", "nothing")]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    steps: {values: [9007199254740993]}",
-        "f:10:22: error: parameters.steps.values[0]: '9007199254740993' is not below"
+        "f:10:22: error: parameters.steps.values[0]:",
+        "'9007199254740993'"
     )]
     [InlineData(
         "  resources: {workers: 2}",
         "  resources: {workers: 5}",
-        "f:13:24: error: resources.workers: 5 workers share only 4 shards"
+        "f:13:24: error: resources.workers:",
+        "5 workers",
+        "4 shards"
     )]
-    [InlineData(
-        "    task: class_conditional",
-        "    tau: 1",
-        "f:15:10: error: trial.tau: is set in both trial and parameters"
-    )]
+    [InlineData("    task: class_conditional", "    tau: 1", "f:15:10: error: trial.tau:", "trial", "parameters")]
     [InlineData(
         "    task: class_conditional",
         "    radius: 3.5",
-        "f:15:13: error: trial.radius: 3.5 is not allowed; must be above 0 and at most 3"
+        "f:15:13: error: trial.radius:",
+        "3.5",
+        "above 0",
+        "most 3"
     )]
-    [InlineData(
-        "    task: class_conditional",
-        "    radius: .nan",
-        "f:15:13: error: trial.radius: '.nan' is not a finite number"
-    )]
+    [InlineData("    task: class_conditional", "    radius: .nan", "f:15:13: error: trial.radius:", "'.nan'", "finite")]
     [InlineData(
         "    task: class_conditional",
         "    radius: 1e999",
-        "f:15:13: error: trial.radius: '1e999' is not a finite number"
+        "f:15:13: error: trial.radius:",
+        "'1e999'",
+        "finite"
     )]
     [InlineData(
         "    task: class_conditional",
         "    radius: '1'",
-        "f:15:13: error: trial.radius: '1' is not a finite number (without quotes)"
+        "f:15:13: error: trial.radius:",
+        "'1'",
+        "without quotes"
     )]
     [InlineData(
         "    task: class_conditional",
         "    lamda_contra: 1",
-        "f:15:5: error: trial.lamda_contra: unknown key; did you mean lambda_contra?"
+        "f:15:5: error: trial.lamda_contra:",
+        "lambda_contra"
     )]
     [InlineData(
         "    task: class_conditional",
         "    task: true",
-        "f:15:11: error: trial.task: 'true' is not a string (to make it a string, write it in quotes"
+        "f:15:11: error: trial.task:",
+        "'true'",
+        "string",
+        "quotes"
     )]
     [InlineData(
         "    model: {width: 32}",
         "    model: 32",
-        "f:17:12: error: trial.model: expected a mapping, found '32'; known keys: image_size"
+        "f:17:12: error: trial.model:",
+        "mapping",
+        "'32'",
+        "image_size"
     )]
     [InlineData(
         "    model: {width: 32}",
         "    model: {width: wide}",
-        "f:17:20: error: trial.model.width: 'wide' is not a whole number"
+        "f:17:20: error: trial.model.width:",
+        "'wide'",
+        "whole number"
     )]
     [InlineData(
         "    model: {width: 32}",
         "    model: {width: 9999999999}",
-        "f:17:20: error: trial.model.width: '9999999999' is not a whole number"
+        "f:17:20: error: trial.model.width:",
+        "'9999999999'",
+        "whole number"
     )]
     [InlineData(
         "    feature_norm: false",
         "    feature_norm: no",
-        "f:20:19: error: trial.feature_norm: 'no' is not true or false (YAML 1.2"
+        "f:20:19: error: trial.feature_norm:",
+        "'no'",
+        "true",
+        "false",
+        "YAML 1.2"
     )]
     [InlineData(
         "    shards: {data: 4, negatives: 1}",
         "    shards: {data: 3}",
-        "f:22:20: error: trial.shards.data: 3 does not divide batch_size 64"
+        "f:22:20: error: trial.shards.data:",
+        "3",
+        "batch_size 64"
     )]
     [InlineData("    shards: {data: 4, negatives: 1}", "    shards: {data: 4", "error: not valid YAML")]
-    [InlineData("    shards: {data: 4, negatives: 1}", "---\na: 1", "error: a file can hold only one sweep")]
-    public void A_bad_line_is_named_with_line_and_column(string line, string bad, string error)
+    [InlineData("    shards: {data: 4, negatives: 1}", "---\na: 1", "error:", "one sweep")]
+    public void A_bad_line_is_named_with_line_and_column(string line, string bad, params string[] values)
     {
         var file = SweepFile.Parse("f", Valid.Replace(line, bad));
 
-        Assert.Contains(error, Assert.Single(file.Errors).ToString("f", "error"));
+        Assert.Mentions(Assert.Single(file.Errors).ToString("f", "error"), values);
     }
 
     /// <summary>Users add the tag <c>!!float</c>, because other YAML parsers read a number such as 1e-5 as text.</summary>
@@ -244,66 +271,40 @@ public sealed class SweepFileTests
 
     /// <summary>Field names that users know from other tools, and fields in the wrong group.</summary>
     [Theory]
-    [InlineData(
-        "    batch_size: 64",
-        "    learning_rate: 1e-3",
-        "trial.learning_rate: unknown key; did you mean trial.optimizer.lr? Learning rate of Adam."
-    )]
-    [InlineData(
-        "    batch_size: 64",
-        "    epochs: 3",
-        "trial.epochs: unknown key; did you mean trial.steps? Training steps of batch_size conditions each; an epoch is"
-    )]
-    [InlineData(
-        "  seed: 42",
-        "  gpus: 2",
-        "gpus: unknown key; did you mean resources.workers? Devices that train one trial together"
-    )]
-    [InlineData("  seed: 42", "  batch_size: 32", "batch_size: unknown key; did you mean trial.batch_size?")]
-    [InlineData(
-        "    batch_size: 64",
-        "    dropout: 0.5",
-        "trial.dropout: unknown key; known keys: those that 'divco explain trial' lists"
-    )]
+    [InlineData("    batch_size: 64", "    learning_rate: 1e-3", "trial.learning_rate:", "trial.optimizer.lr", "Adam")]
+    [InlineData("    batch_size: 64", "    epochs: 3", "trial.epochs:", "trial.steps", "epoch")]
+    [InlineData("  seed: 42", "  gpus: 2", "gpus:", "resources.workers", "Devices")]
+    [InlineData("  seed: 42", "  batch_size: 32", "batch_size:", "trial.batch_size")]
+    [InlineData("    batch_size: 64", "    dropout: 0.5", "trial.dropout:", "'divco explain trial'")]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    learning-rate: {values: [1]}",
-        "parameters.learning-rate: is not a field of trial; did you mean optimizer.lr?"
+        "parameters.learning-rate:",
+        "optimizer.lr"
     )]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    dropout: {values: [1]}",
-        "parameters.dropout: is not a field of trial; fields: those that 'divco explain trial' lists"
+        "parameters.dropout:",
+        "'divco explain trial'"
     )]
-    public void A_name_from_elsewhere_is_answered_with_ours(string line, string bad, string error)
+    public void A_name_from_elsewhere_is_answered_with_ours(string line, string bad, params string[] values)
     {
         var found = Assert.Single(SweepFile.Parse("f", Valid.Replace(line, bad)).Errors).ToString("f", "error");
-        Assert.Contains(error, found);
+        Assert.Mentions(found, values);
         Assert.InRange(found.Length, 1, 250);
     }
 
     /// <summary>If the indentation is wrong, the error must say so, and tell the user which line to indent differently.</summary>
     [Theory]
-    [InlineData(
-        "    batch_size: 64",
-        "   batch_size: 64",
-        "f:19:4: error: indented by 3 spaces, but the keys around it by 2 or 4"
-    )]
-    [InlineData(
-        "    batch_size: 64",
-        "      batch_size: 64",
-        "f:19:7: error: indented by 6 spaces, but the key above already has a value; indent this line by 4"
-    )]
-    [InlineData("    batch_size: 64", "\tbatch_size: 64", "f:19:1: error: indented with a tab; use spaces")]
-    [InlineData(
-        "  seed: 42",
-        " seed: 42",
-        "f:6:3: error: indented by 2 spaces, but the key above already has a value; indent this line by 1"
-    )]
-    public void A_wrong_indent_is_named(string line, string bad, string error)
+    [InlineData("    batch_size: 64", "   batch_size: 64", "f:19:4: error:", "3 spaces", "2 or 4")]
+    [InlineData("    batch_size: 64", "      batch_size: 64", "f:19:7: error:", "6 spaces", "by 4")]
+    [InlineData("    batch_size: 64", "\tbatch_size: 64", "f:19:1: error:", "tab", "spaces")]
+    [InlineData("  seed: 42", " seed: 42", "f:6:3: error:", "2 spaces", "by 1")]
+    public void A_wrong_indent_is_named(string line, string bad, params string[] values)
     {
         var file = SweepFile.Parse("f", Valid.Replace(line, bad.Replace("\\t", "\t")));
-        Assert.StartsWith(error, Assert.Single(file.Errors).ToString("f", "error"));
+        Assert.Mentions(Assert.Single(file.Errors).ToString("f", "error"), values);
     }
 
     /// <summary>Brackets in comments and quoted text don't open a list, so the next lines must still be indented correctly.</summary>

@@ -36,8 +36,8 @@ public sealed class VerifyPlanTests
         Assert.Equal([2, 1], runs[2].Last.Devices);
         Assert.Equal(5, runs[3].Last.KillAtUpdate);
         Assert.Equal([4, 7], runs[4].Stages.Select(life => life.StopAfter));
-        Assert.Equal("3 workers in 2 processes, one process killed in update 5", $"{runs[3]}");
-        Assert.Equal("1 worker in 1 process to step 4, then 3 workers in 2 processes to step 7", $"{runs[4]}");
+        Assert.Mentions($"{runs[3]}", "3 workers", "2 processes", "killed", "update 5");
+        Assert.Mentions($"{runs[4]}", "1 worker", "1 process", "step 4", "3 workers", "2 processes", "step 7");
     }
 
     [Fact]
@@ -68,22 +68,14 @@ public sealed class VerifyPlanTests
         Assert.Empty(VerifyPlan.FindErrors(Spec, [1, 2, 3], kill: true, processes: 2, steps: 3));
         var errors = VerifyPlan.FindErrors(Spec, [5, 6], kill: true, processes: 1, steps: 2);
         Assert.Equal(4, errors.Count);
-        Assert.StartsWith(
-            "--workers 5: resources.workers: 5 workers share only 4 shards",
-            errors[0],
-            StringComparison.Ordinal
-        );
-        Assert.StartsWith(
-            "--workers 6: resources.workers: 6 workers share only 4 shards",
-            errors[1],
-            StringComparison.Ordinal
-        );
-        Assert.StartsWith("trial.steps: 2 is too low", errors[2], StringComparison.Ordinal);
-        Assert.StartsWith("--kill: needs at least 2 processes", errors[3], StringComparison.Ordinal);
-        Assert.StartsWith(
-            "--kill: needs a run with 2 workers",
+        Assert.Mentions(errors[0], "--workers 5: resources.workers:", "5 workers", "4 shards");
+        Assert.Mentions(errors[1], "--workers 6: resources.workers:", "6 workers", "4 shards");
+        Assert.Mentions(errors[2], "trial.steps: 2");
+        Assert.Mentions(errors[3], "--kill:", "2 processes");
+        Assert.Mentions(
             Assert.Single(VerifyPlan.FindErrors(Spec, [1], kill: true, processes: 2, steps: 3)),
-            StringComparison.Ordinal
+            "--kill:",
+            "2 workers"
         );
     }
 

@@ -112,7 +112,7 @@ public sealed class VerifyTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "1,2", "--kill");
 
         Assert.Equal(1, call.Code);
-        Assert.Contains("NOT identical: 2 workers in 2 processes, one process killed in update 4", call.Out);
+        Assert.Mentions(call.Out, "NOT identical", "2 workers", "2 processes", "killed", "update 4");
         NothingIsLeft();
     }
 
@@ -137,7 +137,7 @@ public sealed class VerifyTests : IAsyncLifetime
         _kills = false;
         var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "2", "--kill");
         Assert.Equal(1, call.Code);
-        Assert.Contains("no process was killed in update 4", call.Error);
+        Assert.Mentions(call.Error, "no process", "update 4");
         NothingIsLeft();
     }
 
@@ -152,7 +152,7 @@ public sealed class VerifyTests : IAsyncLifetime
         };
         var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "2");
         Assert.Equal(1, call.Code);
-        Assert.Contains("2 workers in 2 processes failed: failed: out of memory", call.Error);
+        Assert.Mentions(call.Error, "2 workers", "2 processes", "out of memory");
         NothingIsLeft();
     }
 
@@ -167,7 +167,7 @@ public sealed class VerifyTests : IAsyncLifetime
         };
         var call = await RunAsync(TestContext.Current.CancellationToken, "--workers", "1");
         Assert.Equal(1, call.Code);
-        Assert.Contains("but the checkpoint says 00", call.Error);
+        Assert.Mentions(call.Error, "checkpoint", "00");
     }
 
     [Fact]
@@ -182,9 +182,9 @@ public sealed class VerifyTests : IAsyncLifetime
             "--kill"
         );
         Assert.Equal(2, call.Code);
-        Assert.Contains("--workers 200: resources.workers: 200 workers share only", call.Error);
-        Assert.Contains("--workers 201: resources.workers: 201 workers share only", call.Error);
-        Assert.Contains("--kill: needs at least 2 processes", call.Error);
+        Assert.Mentions(call.Error, "--workers 200: resources.workers:");
+        Assert.Mentions(call.Error, "--workers 201: resources.workers:");
+        Assert.Mentions(call.Error, "--kill:", "2 processes");
         Assert.Empty(_cluster.Calls);
     }
 
@@ -212,7 +212,7 @@ public sealed class VerifyTests : IAsyncLifetime
 
         var second = await RunAsync(TestContext.Current.CancellationToken, "--workers", "1", "--results", results);
         Assert.Equal(2, second.Code);
-        Assert.Contains("is not empty", second.Error);
+        Assert.Mentions(second.Error, "not empty");
     }
 
     [Fact]

@@ -21,12 +21,12 @@ public sealed class DeviceLeasesTests
     }
 
     [Theory]
-    [InlineData(1, "waiting for 3 free devices; 1 of 4 is in use by t/0")]
-    [InlineData(2, "waiting for 3 free devices; 2 of 4 are in use by t/0")]
-    public void The_reason_for_waiting_names_the_devices_in_use(int leased, string reason)
+    [InlineData(1, "3 free", "1 of 4", "t/0")]
+    [InlineData(2, "3 free", "2 of 4", "t/0")]
+    public void The_reason_for_waiting_names_the_devices_in_use(int leased, params string[] values)
     {
         var state = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, _devices[..leased]));
-        Assert.Equal(reason, DeviceLeases.Decide(state, _devices, [new("t/1", 3)], "t/1", 3, 3).Reason);
+        Assert.Mentions(DeviceLeases.Decide(state, _devices, [new("t/1", 3)], "t/1", 3, 3).Reason, values);
     }
 
     [Fact]

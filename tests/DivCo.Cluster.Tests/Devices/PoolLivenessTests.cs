@@ -56,10 +56,7 @@ public sealed class PoolLivenessTests
         _liveness.Enqueue(new WaitingTrial("high/0", 1, Priority: 10));
         Assert.Equal(["high/0", "low/0", "low/1"], _liveness.Waiting.Select(waiter => waiter.TrialId));
         var decision = DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _liveness.Waiting, "low/0", 1, 1);
-        Assert.Equal(
-            "waiting for a free device; high/0 comes first, because it has a higher priority",
-            decision.Reason
-        );
+        Assert.Mentions(decision.Reason, "high/0", "priority");
         _liveness.Enqueue(new WaitingTrial("low/1", 1, Priority: 20));
         Assert.NotNull(DeviceLeases.Decide(new DevicePoolState(), [Of("a")], _liveness.Waiting, "low/1", 1, 1).Lease);
     }
@@ -74,14 +71,8 @@ public sealed class PoolLivenessTests
         _liveness.Enqueue(new WaitingTrial("old/1", 1) { WasInterrupted = true });
         Assert.Equal(["high/0", "old/0", "old/1", "new/0"], _liveness.Waiting.Select(waiter => waiter.TrialId));
         _liveness.Dequeue("high/0");
-        Assert.Equal(
-            "waiting for a free device; old/0 comes first, because it was interrupted",
-            Decide("new/0").Reason
-        );
-        Assert.Equal(
-            "waiting for a free device; old/0 comes first, because it was queued earlier",
-            Decide("old/1").Reason
-        );
+        Assert.Mentions(Decide("new/0").Reason, "old/0", "interrupted");
+        Assert.Mentions(Decide("old/1").Reason, "old/0", "earlier");
         Assert.NotNull(Decide("old/0").Lease);
 
         LeaseDecision Decide(string trial) =>

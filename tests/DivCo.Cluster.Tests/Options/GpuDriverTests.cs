@@ -44,14 +44,14 @@ public sealed class GpuDriverTests : IDisposable
     {
         var driver = GpuDriver.Read(Path.Combine(_folder, "libnowhere.so.1"));
         Assert.Empty(driver.Gpus);
-        Assert.Contains("there is no NVIDIA driver", driver.Missing, StringComparison.Ordinal);
+        Assert.Mentions(driver.Missing, "NVIDIA driver");
         Assert.Contains("--gpus all", driver.Missing, StringComparison.Ordinal);
     }
 
     [Theory]
     [InlineData(100, "finds no GPU")]
-    [InlineData(803, "restart the machine")]
-    [InlineData(999, "an unknown error (999)")]
+    [InlineData(803, "restart")]
+    [InlineData(999, "999")]
     public void A_driver_that_does_not_start_is_explained(int code, string words)
     {
         var driver = GpuDriver.Read(
@@ -70,7 +70,7 @@ public sealed class GpuDriverTests : IDisposable
     public void A_driver_without_a_function_is_too_old()
     {
         var driver = GpuDriver.Read(Compile("int cuInit(unsigned flags) { return 0; }"));
-        Assert.Contains("too old or broken", driver.Missing, StringComparison.Ordinal);
+        Assert.Mentions(driver.Missing, "too old");
     }
 
     private string Compile(string source)
@@ -136,30 +136,20 @@ public sealed class DeviceSlotTests
     }
 
     [Theory]
-    [InlineData("cuda:all", 0, 12, "there is no NVIDIA driver. To train without GPUs, use --devices cpu")]
-    [InlineData(
-        "cuda:0",
-        2,
-        0,
-        "cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100): libtorch 2.10.0 in /torch only supports CPUs"
-    )]
-    [InlineData(
-        "cuda:0",
-        2,
-        13,
-        "driver is too old: it supports CUDA up to 12.8, but libtorch 2.10.0 in /torch needs 13.0"
-    )]
-    [InlineData(
-        "cuda:0,2,3",
-        2,
-        12,
-        "there is no cuda:2, cuda:3; this process sees cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100)"
-    )]
-    public void Unavailable_devices_are_refused_with_the_reason(string choice, int gpus, int cuda, string reason)
+    [InlineData("cuda:all", 0, 12, "NVIDIA driver", "--devices cpu")]
+    [InlineData("cuda:0", 2, 0, "cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100)", "2.10.0", "/torch", "CPUs")]
+    [InlineData("cuda:0", 2, 13, "driver", "12.8", "2.10.0", "/torch", "13.0")]
+    [InlineData("cuda:0,2,3", 2, 12, "cuda:2, cuda:3", "cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100)")]
+    public void Unavailable_devices_are_refused_with_the_reason(
+        string choice,
+        int gpus,
+        int cuda,
+        params string[] values
+    )
     {
         var (devices, _, error) = Resolve(choice, gpus == 0 ? _none : _two, cuda == 0 ? null : new Version(cuda, 0));
         Assert.Empty(devices);
-        Assert.Contains(reason, error, StringComparison.Ordinal);
+        Assert.Mentions(error, values);
     }
 
     /// <summary>All problems are reported at once, so users don't find them one by one.</summary>

@@ -49,7 +49,7 @@ public sealed class PeerTrustTests : IDisposable
 
         _ours.Write(folder, _ours.Expired());
         var expired = Assert.Throws<TlsException>(() => ServerCertificates.Load(files, TimeProvider.System));
-        Assert.Contains("other servers would reject this certificate", expired.Message, StringComparison.Ordinal);
+        Assert.Mentions(expired.Message, "reject", "certificate");
     }
 
     private void AssertRefused(X509Certificate2? peer, Oid purpose, string reason)

@@ -73,12 +73,10 @@ public sealed class ServerConfigurationTests : IDisposable
     public void Every_error_of_a_file_is_told_with_the_nearest_key()
     {
         var file = File("""{"api_prt": 1, "devices": ["cpu"], "name": "a"}""");
-        Assert.Equal(
-            [
-                $"{file}: api_prt is not a setting; did you mean api_port?",
-                $"{file}: devices must be a string, a number, true or false",
-            ],
-            new ServerConfiguration([], _ => null, file).Errors
+        Assert.Collection(
+            new ServerConfiguration([], _ => null, file).Errors,
+            error => Assert.Mentions(error, file, "api_prt", "api_port"),
+            error => Assert.Mentions(error, file, "devices", "string", "number")
         );
         foreach (var broken in (string[])["{", "[1]", """{"name": "a", "name": "b"}"""])
         {

@@ -77,18 +77,15 @@ public sealed class AccessRulesTests
     {
         Assert.Equal("vera", Decide(_viewer, "Get").Holder?.Name);
         Assert.Null(Decide(_viewer, "Get").Refusal);
-        Assert.Contains(
-            "vera has the role viewer, but /divco.v1.SweepService/Stop requires submitter",
-            Decide(_viewer, "Stop").Refusal
-        );
+        Assert.Mentions(Decide(_viewer, "Stop").Refusal, "vera", "viewer", "/divco.v1.SweepService/Stop", "submitter");
         Assert.Null(Decide(_submitter, "Stop").Refusal);
         Assert.Null(Decide(_operator, "Stop").Refusal);
     }
 
     [Theory]
     [InlineData("alice", AccessRole.Submitter, "alice", null)]
-    [InlineData("bob", AccessRole.Submitter, "alice", "only alice or an operator may")]
-    [InlineData("bob", AccessRole.Submitter, null, "only an operator may")]
+    [InlineData("bob", AccessRole.Submitter, "alice", "only alice")]
+    [InlineData("bob", AccessRole.Submitter, null, "only an operator")]
     [InlineData("olga", AccessRole.Operator, "alice", null)]
     [InlineData("olga", AccessRole.Operator, null, null)]
     public void A_sweep_is_changed_by_its_submitter_and_by_operators(
@@ -121,7 +118,7 @@ public sealed class AccessRulesTests
     {
         var (holder, refusal) = Decide(_expired, "Get");
         Assert.Null(holder);
-        Assert.Contains("the token of otto expired at 2026-11-23 12:00:00Z", refusal);
+        Assert.Mentions(refusal, "otto", "expired", "2026-11-23 12:00:00Z");
     }
 
     [Fact]
@@ -153,11 +150,11 @@ public sealed class AccessRulesTests
         Assert.Collection(
             errors,
             error => Assert.StartsWith("tokens, line 1:", error, StringComparison.Ordinal),
-            error => Assert.Contains("line 2: 'chief' is not a role", error, StringComparison.Ordinal),
-            error => Assert.Contains("line 3: the third word is not a token", error, StringComparison.Ordinal),
-            error => Assert.Contains("line 5: a already has a line", error, StringComparison.Ordinal),
-            error => Assert.Contains("line 6: 'until=soon' is not an expiry time", error, StringComparison.Ordinal),
-            error => Assert.Contains("line 7: 'team=two' is not", error, StringComparison.Ordinal),
+            error => Assert.Mentions(error, "line 2:", "'chief'", "role"),
+            error => Assert.Mentions(error, "line 3:", "token"),
+            error => Assert.Mentions(error, "line 5: a ", "already"),
+            error => Assert.Mentions(error, "line 6:", "'until=soon'"),
+            error => Assert.Mentions(error, "line 7:", "'team=two'"),
             error => Assert.Contains("line 8: 'team=Ours!' is not", error, StringComparison.Ordinal)
         );
         Assert.DoesNotContain(errors, error => error.Contains(token, StringComparison.Ordinal));

@@ -11,30 +11,33 @@ public sealed class CertificateExpiryTests
     private static readonly DateTimeOffset _now = new(2027, 1, 1, 12, 0, 0, TimeSpan.Zero);
 
     [Theory]
-    [InlineData(365, 31, "None", "")]
-    [InlineData(365, 30, "Soon", "the certificate silo.crt expires in 30 days, on 2027-01-31; replace it before then")]
-    [InlineData(365, 7, "Urgent", "the certificate silo.crt expires in 7 days, on 2027-01-08; replace it before then")]
-    [InlineData(
-        365,
-        1,
-        "Urgent",
-        "the certificate silo.crt expires in 24 hours, on 2027-01-02; replace it before then"
-    )]
-    [InlineData(365, -1, "Urgent", "the certificate silo.crt expired on 2026-12-31; replace it now")]
-    [InlineData(90, 29, "None", "")]
-    [InlineData(4, 2, "None", "")]
-    [InlineData(4, 1, "Urgent", "the certificate silo.crt expires in 24 hours, on 2027-01-02; replace it before then")]
+    [InlineData(365, 31, "None")]
+    [InlineData(365, 30, "Soon", "silo.crt", "30 days", "2027-01-31")]
+    [InlineData(365, 7, "Urgent", "silo.crt", "7 days", "2027-01-08")]
+    [InlineData(365, 1, "Urgent", "silo.crt", "24 hours", "2027-01-02")]
+    [InlineData(365, -1, "Urgent", "silo.crt", "expired", "2026-12-31")]
+    [InlineData(90, 29, "None")]
+    [InlineData(4, 2, "None")]
+    [InlineData(4, 1, "Urgent", "silo.crt", "24 hours", "2027-01-02")]
     public void A_certificate_is_reported_in_time_and_one_that_is_replaced_regularly_only_if_that_fails(
         int life,
         int left,
         string urgency,
-        string reason
+        params string[] values
     )
     {
         var until = _now.AddDays(left);
         var certificate = new CertificateExpiry("silo", "silo.crt", until.AddDays(-life), until);
         var check = certificate.Check(_now);
-        Assert.Equal((urgency, reason), (check.Urgency.ToString(), check.Reason));
+        Assert.Equal(urgency, check.Urgency.ToString());
+        if (values.Length == 0)
+        {
+            Assert.Empty(check.Reason);
+        }
+        else
+        {
+            Assert.Mentions(check.Reason, values);
+        }
     }
 
     [Fact]

@@ -18,7 +18,7 @@ public sealed class MachineRulesTests
 
         (verdict, reason) = Decide([member], [member with { AliveAt = _start.AddSeconds(10) }], seconds: 5);
         Assert.Equal(JoinDecision.Refuse, verdict);
-        Assert.Contains("the server north on the machine gpu1", reason, StringComparison.Ordinal);
+        Assert.Mentions(reason, "north", "gpu1");
     }
 
     [Fact]

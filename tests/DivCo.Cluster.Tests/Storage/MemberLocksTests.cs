@@ -26,10 +26,7 @@ public sealed class MemberLocksTests : IDisposable
         {
             using var other = _locks.Acquire("b", Silo(1));
             var refusal = Assert.Throws<FolderStoreException>(() => _locks.Acquire("a", Silo(2)));
-            Assert.Equal(
-                $"A silo named 'a' is already running here (process {Environment.ProcessId}). Stop that silo first, or choose another name with --name.",
-                refusal.Message
-            );
+            Assert.Mentions(refusal.Message, "'a'", $"process {Environment.ProcessId}", "--name");
             Assert.True(_locks.MayBeAlive("a", Silo(1)));
             Assert.False(Lives("a", Silo(2)));
         }

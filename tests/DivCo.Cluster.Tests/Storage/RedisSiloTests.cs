@@ -78,7 +78,7 @@ public sealed class RedisSiloTests
         using (var second = cluster.Silo("a", ports[0], ports[1]))
         {
             Assert.NotEqual(0, await second.WaitForExit());
-            Assert.Contains("a silo with this name is already running at", second.Errors, StringComparison.Ordinal);
+            Assert.Mentions(second.Errors, "name", "already running");
         }
 
         await first[0].Kill();

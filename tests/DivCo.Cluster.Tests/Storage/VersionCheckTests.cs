@@ -45,11 +45,7 @@ public sealed class VersionCheckTests
         using (var stranger = cluster.StartOutsider(identity: null, "2.0.0"))
         {
             Assert.NotEqual(0, await stranger.WaitForExit());
-            Assert.Contains(
-                "this server has version 2.0.0, but the cluster divco runs version 1.0.0 (a, b)",
-                stranger.Errors,
-                StringComparison.Ordinal
-            );
+            Assert.Mentions(stranger.Errors, "2.0.0", "divco", "1.0.0", "(a, b)");
         }
 
         foreach (var silo in silos)

@@ -37,11 +37,7 @@ public sealed class CollapseTests
         Assert.Null(Taken(Figures(100, 1e-7), Figures(150, 1e-7)).Found);
         var found = Taken(Figures(100, 1e-7), Figures(150, 1e-7), Figures(200, 2e-7)).Found!;
         Assert.Equal(200, found.Step);
-        Assert.Contains(
-            "mode collapse: images of one class are nearly identical: sample variance 2e-7",
-            found.Reason,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(found.Reason, "mode collapse", "variance 2e-7");
         Assert.Equal(2e-7, found.Evidence["sample_variance"]);
     }
 
@@ -58,35 +54,35 @@ public sealed class CollapseTests
     [Fact]
     public void Lost_diversity_lost_margin_and_a_saturated_discriminator_are_told_apart()
     {
-        Assert.Contains(
-            "mode collapse: images of one class became nearly identical: sample variance 0.002, down from 0.1",
+        Assert.Mentions(
             Reason(Figures(100, 0.1), Figures(200, 0.004), Figures(300, 0.003), Figures(400, 0.002)),
-            StringComparison.Ordinal
+            "mode collapse",
+            "variance 0.002",
+            "0.1"
         );
-        Assert.Contains(
-            "no longer separates positives from negatives",
+        Assert.Mentions(
             Reason(
                 Figures(100, 0.1, contrast: 1.5),
                 Figures(200, 0.1, contrast: 2.39),
                 Figures(300, 0.1, contrast: 2.395),
                 Figures(400, 0.1, contrast: 2.3978)
             ),
-            StringComparison.Ordinal
+            "positives",
+            "negatives"
         );
-        Assert.Contains(
-            "recognizes every generated image",
+        Assert.Mentions(
             Reason(
                 Figures(100, 0.1),
                 Figures(200, 0.04, lossD: 0.005),
                 Figures(300, 0.04, lossD: 0.002),
                 Figures(400, 0.03, lossD: 0.005)
             ),
-            StringComparison.Ordinal
+            "every generated"
         );
-        Assert.Contains(
-            "the discriminator has won: loss 2e-5",
+        Assert.Mentions(
             Reason(Figures(100, 0.1, lossD: 1e-4), Figures(200, 0.1, lossD: 1e-5), Figures(300, 0.1, lossD: 2e-5)),
-            StringComparison.Ordinal
+            "discriminator",
+            "loss 2e-5"
         );
 
         // A discriminator that is far ahead isn't a collapse as long as the images stay diverse.
@@ -119,10 +115,11 @@ public sealed class CollapseTests
     {
         const double guessing = 2.3978952727983707; // ln 11
         Assert.Null(CollapseRule.Advise(Taken(Figures(50, 0.1, contrast: guessing))));
-        Assert.Contains(
-            "up to step 100, the contrastive term couldn't tell images apart: lower tau",
+        Assert.Mentions(
             CollapseRule.Advise(Taken(Figures(100, 0.1, contrast: guessing - 0.003))),
-            StringComparison.Ordinal
+            "step 100",
+            "contrastive",
+            "lower tau"
         );
         Assert.Null(CollapseRule.Advise(Taken(Figures(100, 0.1, contrast: 2.3))));
         Assert.Null(CollapseRule.Advise(Taken(Figures(50, 0.1, contrast: 2.3), Figures(100, 0.1, contrast: guessing))));

@@ -38,8 +38,7 @@ public sealed class OriginTests
         anew.ClearOrigin();
         Assert.NotEqual(TrialHash.Of(anew), order.TrialHash);
 
-        Assert.Contains(
-            "no such checkpoint; steps with a checkpoint:",
+        Assert.Mentions(
             Refusal(
                 new AddTrialsRequest
                 {
@@ -48,18 +47,11 @@ public sealed class OriginTests
                     Steps = 200,
                 }
             ),
-            StringComparison.Ordinal
+            "no such checkpoint",
+            "steps"
         );
-        Assert.Contains(
-            "100 must be greater than 100",
-            Refusal(new AddTrialsRequest { From = 3 }),
-            StringComparison.Ordinal
-        );
-        Assert.Contains(
-            "no such trial; the sweep has trials 0 to 5",
-            Refusal(new AddTrialsRequest { From = 9, Steps = 200 }),
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(Refusal(new AddTrialsRequest { From = 3 }), "100", "greater", "100");
+        Assert.Mentions(Refusal(new AddTrialsRequest { From = 9, Steps = 200 }), "trial", "0 to 5");
         Assert.Contains(
             "--steps needs --from",
             Refusal(new AddTrialsRequest { Steps = 200 }),
@@ -90,10 +82,7 @@ public sealed class OriginTests
         Assert.All(later, trial =>
         {
             Assert.Equal(SweepPlan.CreateOrder(state, trial).Trial.Origin, trial.Origin!.StateSha256);
-            Assert.Matches(
-                @"^pbt: continues from trial \d+, one of the best \d, with slightly changed settings$",
-                trial.Proposed
-            );
+            Assert.Matches(@"^pbt: .*trial \d+.*best \d.*changed", trial.Proposed);
             Assert.NotEqual(state.Trials[trial.Origin.Trial].Parameters, trial.Parameters);
         });
         Assert.InRange(

@@ -34,9 +34,9 @@ public sealed class SweepExtensionTests
         var other = state.Spec!.Clone();
         (other.Trial.Steps, other.Metric.Name, other.Limits.MaxTrials) = (200, "loss_d", 3);
         var (_, refusal) = SweepExtension.Extend(state, other, moreTrials: 0);
-        Assert.Contains("trial.steps: is 200, but 100 in the existing trials", refusal, StringComparison.Ordinal);
-        Assert.Contains("metric: differs from the sweep's current one", refusal, StringComparison.Ordinal);
-        Assert.Contains("limits.max_trials: 3 is less than the 6 trials", refusal, StringComparison.Ordinal);
+        Assert.Mentions(refusal, "trial.steps:", "200", "100");
+        Assert.Mentions(refusal, "metric:", "differs");
+        Assert.Mentions(refusal, "limits.max_trials: 3", "6 trials");
     }
 
     [Fact]

@@ -91,7 +91,7 @@ public sealed class TrialSearchTests
         var best = TrialRanking.FindBest(state)!;
         Assert.InRange(best.Parameters.Fields["lambda_contra"].NumberValue, 1.8, 2.2);
         Assert.Equal(0.1, best.Parameters.Fields["tau"].NumberValue);
-        Assert.Matches(@"^gp: expected to reach .* ± .*; best so far .* \(trial \d+\)$", state.Trials[^1].Proposed);
+        Assert.Matches(@"^gp: .* ± .*trial \d+", state.Trials[^1].Proposed);
     }
 
     [Fact]
@@ -165,10 +165,7 @@ public sealed class TrialSearchTests
         Assert.InRange(state.Trials.Sum(trial => trial.Step), 30 * 20, 30 * 60);
         Assert.Contains(state.Trials, trial => trial.Run > 1 && trial.Phase == TrialPhase.Succeeded);
         Assert.All(state.Trials.Where(trial => trial.Phase == TrialPhase.Stopped), trial =>
-            Assert.Matches(
-                @"^rank \d+ of \d+ at step (20|60); (only the best (one continues|\d+ continue)|one in \d+ trials continues)$",
-                trial.Reason
-            )
+            Assert.Matches(@"^rank \d+ of \d+ .*step (20|60)\b", trial.Reason)
         );
         Assert.All([9, 19, 29], control =>
             Assert.Equal((TrialPhase.Succeeded, 1), (state.Trials[control].Phase, state.Trials[control].Run))

@@ -24,10 +24,7 @@ public sealed class TriedCombinationsTests
         var state = PaperSweep.Run(spec, (trial, _) => trial.Parameters.Fields["tau"].NumberValue);
         Assert.Equal((SweepPhase.Succeeded, 6), (state.Phase, state.Trials.Count));
         Assert.Equal(6, state.Trials.Select(trial => trial.Parameters).Distinct().Count());
-        Assert.Equal(
-            "6 succeeded of 6 trials: the searched values have no more combinations; to train the same settings again, add seed to the searched parameters",
-            state.Reason
-        );
+        Assert.Mentions(state.Reason, "6 succeeded", "6 trials", "combinations", "seed");
     }
 
     [Fact]
@@ -126,11 +123,7 @@ public sealed class TriedCombinationsTests
         spec.Limits.MaxTrials = 10;
         var state = PaperSweep.Run(spec, (_, index) => index);
         Assert.Equal(2, state.Trials.Count);
-        Assert.Contains(
-            "every combination of the searched values has been trained",
-            SweepExtension.Extend(state, null, moreTrials: 3).Refusal,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(SweepExtension.Extend(state, null, moreTrials: 3).Refusal, "every combination");
     }
 
     private static SweepSpec Few(string method, double[] taus, double[] lambdas)

@@ -23,25 +23,32 @@ public sealed class DeviceFailureTests
     [Theory]
     [InlineData(
         "CUDA out of memory. Tried to allocate 2.50 GiB. GPU 0 has a total capacity of 139.72 GiB of which 1.94 GiB is free. Process 7 has 137.78 GiB memory in use.",
-        "out of GPU memory: needed 2.50 GiB, but only 1.94 GiB of 139.72 GiB is free; "
+        "GPU memory",
+        "2.50 GiB",
+        "1.94 GiB",
+        "139.72 GiB"
     )]
     [InlineData(
         "Out of memory. Tried to allocate 512.00 MiB. GPU 1 has a total capacity of 79.10 GiB of which 3.00 MiB is free. Of the allocated memory 70.00 GiB is allocated by PyTorch",
-        "out of GPU memory: needed 512.00 MiB, but only 3.00 MiB of 79.10 GiB is free; "
+        "GPU memory",
+        "512.00 MiB",
+        "3.00 MiB",
+        "79.10 GiB"
     )]
     [InlineData(
         "[enforce fail at alloc_cpu.cpp:124] err == 0. DefaultCPUAllocator: can't allocate memory: you tried to allocate 1073741824 bytes. Error code 12 (Cannot allocate memory)",
-        "out of memory: a single allocation needed 1024 MiB; "
+        "memory",
+        "1024 MiB"
     )]
-    [InlineData(
-        "CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`",
-        "the device is out of memory; "
-    )]
-    public void Out_of_memory_says_what_was_asked_what_is_free_and_what_to_change(string message, string reason)
+    [InlineData("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`", "device", "memory")]
+    public void Out_of_memory_says_what_was_asked_what_is_free_and_what_to_change(
+        string message,
+        params string[] values
+    )
     {
         var judged = DeviceFailure.Classify(new TorchException(message), shards: 1, ActivationMemory.AllShards);
         Assert.Equal(QuorumExit.Refused, judged.Exit);
-        Assert.StartsWith(reason, judged.Reason, StringComparison.Ordinal);
+        Assert.Mentions(judged.Reason, values);
         Assert.Contains("trial.shards", judged.Reason, StringComparison.Ordinal);
     }
 

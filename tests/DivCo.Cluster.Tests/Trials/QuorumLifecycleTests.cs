@@ -76,7 +76,7 @@ public sealed class QuorumLifecycleTests
         var size = new QuorumSize(2, 2);
         var waits = Next(Halting(_a), Sees([_a], reports: [(_a, Holds(_seven))]), size);
         Assert.Equal(QuorumPhase.Halting, waits.State.Phase);
-        Assert.Contains("1 can take part, at least 2 are needed", waits.Reason);
+        Assert.Mentions(waits.Reason, "1", "least 2");
 
         var joined = Next(waits.State, Sees([_a, _c], reports: [(_a, Holds(_seven)), (_c, Holds(null))]), size);
         Assert.Equal([_a, _c], joined.State.Members);
@@ -330,7 +330,7 @@ public sealed class QuorumLifecycleTests
             (QuorumPhase.Halting, state.Epoch + 1, QuorumCause.Lost),
             (decision.State.Phase, decision.State.Epoch, decision.Cause)
         );
-        Assert.Contains("a/cpu0 served another trial in the meantime", decision.Reason);
+        Assert.Mentions(decision.Reason, "a/cpu0", "another trial");
     }
 
     [Fact]

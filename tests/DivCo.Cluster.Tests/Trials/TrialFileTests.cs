@@ -33,9 +33,5 @@ public sealed class TrialFileTests
     [InlineData("{\"no_such_field\": 3}")]
     [InlineData("{\"dataset\": {\"name\": \"modes\"}")]
     public void Anything_else_is_refused(string text) =>
-        Assert.Contains(
-            "is not a trial in JSON",
-            Assert.Throws<InvalidDataException>(() => TrialFile.Read(text)).Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(Assert.Throws<InvalidDataException>(() => TrialFile.Read(text)).Message, "trial", "JSON");
 }

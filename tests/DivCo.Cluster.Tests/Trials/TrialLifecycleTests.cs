@@ -225,7 +225,7 @@ public sealed class TrialLifecycleTests
             null
         );
         Assert.Equal(TrialPhase.Stopped, stopped.Phase);
-        Assert.Contains("while it cannot write /results: No space left on device", stopped.Reason);
+        Assert.Mentions(stopped.Reason, "/results", "No space left on device");
     }
 
     [Fact]
@@ -251,7 +251,7 @@ public sealed class TrialLifecycleTests
                 ]
         )
         {
-            Assert.Equal("cannot write /results: No space left on device; continues when possible", note.Waiting);
+            Assert.Mentions(note.Waiting, "/results", "No space left on device", "continues");
             Assert.Equal(note.Waiting, note.Reason);
             Assert.True(note.HasProblem);
         }

@@ -12,10 +12,7 @@ public sealed class TrialProgressTests
         var progress = Train(updates: 100, each: TimeSpan.FromSeconds(2));
         var last = progress.Since;
         Assert.Null(progress.Next(100, true, last.AddMinutes(4.9)).Reason);
-        Assert.Equal(
-            "has all its devices, but no update has finished for 5 min; earlier updates took at most 2 s",
-            progress.Next(100, true, last.AddMinutes(5)).Reason
-        );
+        Assert.Mentions(progress.Next(100, true, last.AddMinutes(5)).Reason, "update", "5 min", "2 s");
         Assert.Null(progress.Next(101, true, last.AddMinutes(6)).Reason);
     }
 

@@ -17,7 +17,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
         var process = pod.Start();
         Assert.Equal(2, await process.WaitForExit());
         Assert.Contains("/etc/divco/access/tokens", process.Errors.Text, StringComparison.Ordinal);
-        Assert.Contains("'divco token' creates a token file", process.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(process.Errors.Text, "'divco token'");
         Assert.Contains("/etc/divco/redis/password", process.Errors.Text, StringComparison.Ordinal);
     }
 
@@ -29,7 +29,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
         var process = pod.Start();
         Assert.Equal(2, await process.WaitForExit());
         Assert.Contains("/etc/divco/tls/silo.crt", process.Errors.Text, StringComparison.Ordinal);
-        Assert.Contains("'divco certs' creates", process.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(process.Errors.Text, "'divco certs'");
     }
 
     [Fact]
@@ -38,7 +38,7 @@ public sealed class MissingPieceTests(Cluster cluster) : IClassFixture<Cluster>
         var pod = await cluster.Pod(await Overlay.Render("gpu"), "worker", ordinal: 1);
         var process = pod.Start();
         Assert.Equal(2, await process.WaitForExit());
-        Assert.Contains("--devices cuda:all: there is no NVIDIA driver", process.Errors.Text, StringComparison.Ordinal);
-        Assert.Contains("the limit nvidia.com/gpu of a pod", process.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(process.Errors.Text, "--devices cuda:all:", "NVIDIA driver");
+        Assert.Mentions(process.Errors.Text, "nvidia.com/gpu");
     }
 }

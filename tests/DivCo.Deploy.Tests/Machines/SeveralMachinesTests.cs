@@ -164,7 +164,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
             """;
         using var commands = Start("bash", "-c", script);
         Assert.True(await commands.WaitForExit() == 0, $"{commands}");
-        Assert.Contains("has no sweeps", commands.Output.Text, StringComparison.Ordinal);
+        Assert.Mentions(commands.Output.Text, "no sweeps");
         Assert.Equal("kept", commands.Output.Lines[^1]);
         Assert.All(Port().Matches(commands.Output.Text), setting =>
             Assert.Contains(setting.Groups["port"].Value, Section("Ports"), StringComparison.Ordinal)

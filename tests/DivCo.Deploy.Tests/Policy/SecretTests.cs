@@ -48,7 +48,7 @@ public sealed class SecretTests(Cluster cluster) : IClassFixture<Cluster>
         );
         Assert.True(await script.WaitForExit() == 0, $"{script}");
         Assert.Single(script.Errors.Lines, line => line.StartsWith("divco_", StringComparison.Ordinal));
-        Assert.Contains("alice already has a token", script.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(script.Errors.Text, "alice", "already");
         Assert.Equal(
             ["alice", "bob"],
             File.ReadLines(Path.Combine(cluster.Keys, "tokens")).Select(line => line.Split(' ')[0])

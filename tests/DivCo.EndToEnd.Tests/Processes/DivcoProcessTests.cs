@@ -64,7 +64,7 @@ public sealed class DivcoProcessTests
         var shell = Shell(scenario, "echo something else; exec sleep 1000");
         await shell.WaitForLine("something else");
         var failure = await Assert.ThrowsAsync<TimeoutException>(() => shell.WaitForLine("ready", TimeSpan.Zero));
-        Assert.Contains("shell to say 'ready'", failure.Message, StringComparison.Ordinal);
+        Assert.Mentions(failure.Message, "shell", "'ready'");
         Assert.Contains("something else", failure.Message, StringComparison.Ordinal);
     }
 

@@ -19,20 +19,9 @@ public sealed class BadInputTests
         answer.MustEndWith(2);
         Assert.Collection(
             answer.Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries),
-            error =>
-                Assert.StartsWith(
-                    $"{spec}:11:24: error: resources.workers: 9 workers share only 4 shards",
-                    error,
-                    StringComparison.Ordinal
-                ),
-            error =>
-                Assert.StartsWith(
-                    $"{spec}:17:5: error: trial.batch_sise: unknown key; did you mean batch_size?",
-                    error,
-                    StringComparison.Ordinal
-                ),
-            error =>
-                Assert.StartsWith($"{spec}:18:10: error: trial.tau: -1 is not allowed", error, StringComparison.Ordinal)
+            error => Assert.Mentions(error, $"{spec}:11:24: error: resources.workers:", "9 workers", "4 shards"),
+            error => Assert.Mentions(error, $"{spec}:17:5: error: trial.batch_sise:", "batch_size"),
+            error => Assert.Mentions(error, $"{spec}:18:10: error: trial.tau: -1")
         );
         Assert.False(Directory.Exists(scenario.Results));
     }

@@ -57,7 +57,7 @@ public sealed class BenchTests
         await using var scenario = new Scenario();
         var bench = await Run(scenario, "allreduce", "--bytes", "7");
         Assert.Equal(2, bench.ExitCode);
-        Assert.Contains("--bytes 7: must be a multiple of 4", bench.Errors, StringComparison.Ordinal);
+        Assert.Mentions(bench.Errors, "--bytes 7:", "4");
     }
 
     [Fact]

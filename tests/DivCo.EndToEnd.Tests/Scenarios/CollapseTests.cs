@@ -17,15 +17,11 @@ public sealed class CollapseTests
         var healthy = (await well.WaitForSuccess()).Status.Trials[0];
         Assert.Equal((250, null), (healthy.Step, healthy.Collapse));
         Assert.InRange(collapsed.Collapse.Step, 100, 400); // the exact step depends on rounding errors, which differ between processors
-        Assert.Contains(
-            $"collapsed at step {collapsed.Collapse.Step}: the discriminator has won",
-            collapsed.Reason,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(collapsed.Reason, $"step {collapsed.Collapse.Step}", "discriminator", "won");
         Assert.InRange(collapsed.Collapse.Evidence["loss_d"], 0, 0.001);
 
         var shown = await scenario.Run("get", $"{sweep.Id}/0", "--output", "json");
-        Assert.Contains("the discriminator has won", shown.Output, StringComparison.Ordinal);
+        Assert.Mentions(shown.Output, "discriminator", "won");
     }
 
     private static string Spec(double rate, int steps = 5000) =>

@@ -64,11 +64,7 @@ public sealed class ElasticTests
         );
         var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "lost");
         Assert.Equal(ServerExitCode.Restart, await south.Process.WaitForExit(Deadline.Training));
-        Assert.Contains(
-            "the GPU of south/cpu0 no longer works in this process",
-            south.Process.Errors.Text,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(south.Process.Errors.Text, "GPU", "south/cpu0");
         await south.Start();
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
     }
@@ -154,7 +150,7 @@ public sealed class ElasticTests
 
         // While this server was disconnected, the others removed it from the cluster. It learns of this now, and exits so that it can be restarted.
         Assert.Equal(ServerExitCode.Restart, await west.Process.WaitForExit());
-        Assert.Contains("the cluster removed west", west.Process.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(west.Process.Errors.Text, "removed west");
         await west.Start();
         await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
     }

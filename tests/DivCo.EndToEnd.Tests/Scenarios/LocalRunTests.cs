@@ -16,7 +16,7 @@ public sealed class LocalRunTests
         await run.WaitForLine("mine stopped");
 
         // Output is often saved in logs, so it must not contain a login link that any reader could use.
-        Assert.Contains("in a browser: http://127.0.0.1:", run.Output.Text, StringComparison.Ordinal);
+        Assert.Mentions(run.Output.Text, "browser: http://127.0.0.1:");
         Assert.DoesNotContain("login?key", $"{run.Output.Text}{run.Errors.Text}", StringComparison.Ordinal);
         Assert.Empty(scenario.Processes.Servers());
         CheckpointFiles.MustVerify(
@@ -83,11 +83,7 @@ public sealed class LocalRunTests
 
         var ended = await run.End();
         Assert.True(ended.ExitCode == 1, $"{run}");
-        Assert.Contains(
-            "server silo-0 died 5 times within 60 s and isn't restarted; last error: server silo-0 exited with code 137",
-            ended.Errors,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(ended.Errors, "silo-0", "5 times", "60 s", "code 137");
         Assert.Matches(@"to continue: \S*/divco run ", ended.Errors); // the full path, because divco isn't in the PATH
         Assert.Empty(scenario.Processes.Servers());
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "mine")));

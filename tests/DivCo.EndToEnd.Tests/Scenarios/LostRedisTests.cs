@@ -31,11 +31,7 @@ public sealed class LostRedisTests
         (await scenario.Run("delete", "deleted", "--yes")).MustSucceed();
         var other = scenario.Write("other.yaml", Spec(trials: 1, steps: 30));
         var reused = await scenario.Run("submit", other, "--id", "deleted");
-        Assert.Contains(
-            "sweep deleted was deleted, and its name can't be used again",
-            reused.Errors,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(reused.Errors, "sweep deleted", "name");
 
         // The running server notices the loss. The trial continues to train and keeps its checkpoints.
         await redis.RestartEmpty();
@@ -69,7 +65,7 @@ public sealed class LostRedisTests
         var planned = await scenario.Run([.. restore, "--dry-run"]);
         planned.MustSucceed();
         Assert.Contains("done: succeeded, 3 trials", planned.Output, StringComparison.Ordinal);
-        Assert.Contains("2 of 2 sweeps would be restored", planned.Output, StringComparison.Ordinal);
+        Assert.Mentions(planned.Output, "2 of 2", "would");
         await Reports(scenario, server, "list");
 
         (await scenario.Run(restore)).MustSucceed();

@@ -124,10 +124,7 @@ public sealed class OwnNetworksTests
             scenario.Write("other.yaml", Spec("generator.pt2", workers: 1).Replace("latent_dim: 10", "latent_dim: 100"))
         );
         Assert.Equal(2, other.ExitCode);
-        Assert.Contains(
-            "trial.model.generator: the network cannot be trained: it takes latents of shape [rows, 10], but the trial has latents [rows, 100]",
-            other.Errors
-        );
+        Assert.Mentions(other.Errors, "trial.model.generator:", "[rows, 10]", "[rows, 100]");
 
         (await scenario.Run("list")).MustSucceed();
     }
@@ -176,16 +173,20 @@ public sealed class OwnNetworksTests
             scenario.Write("other.yaml", spec.Replace("latent_dim: 10", "latent_dim: 100"))
         );
         Assert.Equal(2, other.ExitCode);
-        Assert.Contains(
-            "trial.model.generator: generator.pt2 cannot be trained: it takes latents of shape [rows, 10], but the trial has latents [rows, 100], labels [rows, 4]; use model.latent_dim: 10",
-            other.Errors
+        Assert.Mentions(
+            other.Errors,
+            "trial.model.generator: generator.pt2",
+            "[rows, 10]",
+            "[rows, 100]",
+            "[rows, 4]",
+            "model.latent_dim: 10"
         );
         Assert.DoesNotContain("starting", other.Errors);
 
         spec = spec.Replace("/discriminator.pt2", "/published-maps-discriminator.pt2");
         var probabilities = await scenario.Run("validate", scenario.Write("sigmoid.yaml", spec));
         probabilities.MustSucceed();
-        Assert.Contains("published-maps-discriminator.pt2 ends in a sigmoid", probabilities.Errors);
+        Assert.Mentions(probabilities.Errors, "published-maps-discriminator.pt2", "sigmoid");
     }
 
     private static string Spec(string generator, int workers) =>

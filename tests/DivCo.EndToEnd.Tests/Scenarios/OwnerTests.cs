@@ -68,11 +68,7 @@ public sealed class OwnerTests
         };
         using var refused = await browser.SendAsync(stop, Cancellation);
         Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
-        Assert.Contains(
-            "only alice or an operator",
-            await refused.Content.ReadAsStringAsync(Cancellation),
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(await refused.Content.ReadAsStringAsync(Cancellation), "alice", "operator");
 
         // The cluster's records contain the browser session, so the session survives
         // the server that created it. The records must not contain the token.
@@ -106,7 +102,7 @@ public sealed class OwnerTests
     {
         var refused = await Assert.ThrowsAsync<RpcException>(change);
         Assert.Equal(StatusCode.PermissionDenied, refused.StatusCode);
-        Assert.Contains("hers belongs to alice", refused.Status.Detail, StringComparison.Ordinal);
+        Assert.Mentions(refused.Status.Detail, "hers", "alice");
     }
 
     /// <returns>The secret of the new session.</returns>

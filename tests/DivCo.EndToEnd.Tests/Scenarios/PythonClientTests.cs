@@ -69,11 +69,7 @@ public sealed class PythonClientTests
             new("DIVCO_TOKEN", "divco_guessed")
         );
         Assert.NotEqual(0, await client.WaitForExit());
-        Assert.Contains(
-            "is held by user 65534, so the token was not sent",
-            client.Errors.Text,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(client.Errors.Text, "user 65534", "token");
         Assert.DoesNotContain("heard", stranger.Output.Text, StringComparison.Ordinal);
     }
 

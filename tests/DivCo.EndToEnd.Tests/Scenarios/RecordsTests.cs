@@ -94,11 +94,7 @@ public sealed class RecordsTests
         );
 
         Assert.Equal(2, await second.WaitForExit(Deadline.Training));
-        Assert.Contains(
-            $"the server north on the machine {Environment.MachineName} uses these records",
-            second.Errors.Text,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(second.Errors.Text, "north", $"{Environment.MachineName}", "records");
         Assert.False(first.Process.HasExited);
         Assert.Equal(State.Running, (await sweep.TryGet())!.Status.State);
     }

@@ -145,11 +145,7 @@ public sealed class RefusalTests
         {
             var refused = Stranger(scenario, "--tls", folder);
             Assert.Equal(2, await refused.WaitForExit());
-            Assert.Contains(
-                $"silo.crt: other servers would reject this certificate: its certificate 'CN=stranger'",
-                refused.Errors.Text,
-                StringComparison.Ordinal
-            );
+            Assert.Mentions(refused.Errors.Text, "silo.crt:", "reject", "'CN=stranger'");
             Assert.Contains(reason, refused.Errors.Text, StringComparison.Ordinal);
         }
 

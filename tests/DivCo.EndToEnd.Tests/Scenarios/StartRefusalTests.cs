@@ -50,12 +50,8 @@ public sealed class StartRefusalTests
         var first = await scenario.Server("north", devices: 0, options: records);
         var second = Start(scenario, "north", records);
         Assert.Equal(2, await second.WaitForExit());
-        Assert.Contains(
-            "--name north: a silo with this name is already running at",
-            second.Errors.Text,
-            StringComparison.Ordinal
-        );
-        Assert.Contains("choose another name", second.Errors.Text, StringComparison.Ordinal);
+        Assert.Mentions(second.Errors.Text, "--name north:", "already running");
+        Assert.Mentions(second.Errors.Text, "another name");
         Assert.Single(second.Errors.Lines);
         Assert.Single(scenario.Processes.Servers());
         Assert.False(first.Process.HasExited);

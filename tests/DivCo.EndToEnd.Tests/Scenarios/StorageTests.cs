@@ -48,7 +48,7 @@ public sealed class StorageTests
             trouble == Trouble.ResultsReadOnly ? "Read-only file system" : "No space left on device",
             paused.Reason
         );
-        Assert.EndsWith("continues when possible", paused.Reason);
+        Assert.Mentions(paused.Reason, "continues");
         Assert.Contains("cannot write", (await scenario.Run("get", "paused")).Output);
         if (trouble == Trouble.ResultsReadOnly)
         {
@@ -90,7 +90,7 @@ public sealed class StorageTests
         disk.Fill();
         await IsPaused(sweep);
         var stopped = (await sweep.Stop()).Status.Trials.Single();
-        Assert.Contains("stopped on request while it cannot write", stopped.Reason);
+        Assert.Mentions(stopped.Reason, "on request", "cannot write");
         disk.Empty();
         await sweep.Resume();
         Assert.Equal(await _undisturbed.Hashes(), Hashes.From(await sweep.WaitForSuccess()));

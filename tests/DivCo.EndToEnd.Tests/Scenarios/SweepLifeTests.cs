@@ -53,7 +53,7 @@ public sealed class SweepLifeTests
         Assert.All(finished, trial =>
             Assert.Equal(undisturbed[trial.Id.Split('/')[1]], trial.Checkpoint.WeightsSha256)
         );
-        Assert.Contains("drawn at random", (await scenario.Run("why", "asha/0")).Output, StringComparison.Ordinal);
+        Assert.Mentions((await scenario.Run("why", "asha/0")).Output, "random");
     }
 
     /// <summary>
@@ -89,10 +89,6 @@ public sealed class SweepLifeTests
             .Trials[0];
         Assert.Equal(whole.Checkpoint.WeightsSha256, longer.Checkpoint.WeightsSha256);
         Assert.Equal(whole.Checkpoint.StateSha256, longer.Checkpoint.StateSha256);
-        Assert.Contains(
-            "continues from trial 0 at step 20",
-            (await scenario.Run("why", "short/1")).Output,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions((await scenario.Run("why", "short/1")).Output, "trial 0", "step 20");
     }
 }

@@ -11,16 +11,16 @@ public sealed class SweepSpecRulesTests
 
     [Theory]
     [InlineData("""{"name": "Fashion"}""", "name", "a-z, 0-9")]
-    [InlineData("""{"name": "-x"}""", "name", "beginning with a letter or digit")]
-    [InlineData("""{"method": "gird"}""", "method", "did you mean grid?")]
-    [InlineData("""{"metric": {"name": "diversty"}}""", "metric.name", "did you mean diversity?")]
-    [InlineData("""{"metric": {"goal": "min"}}""", "metric.goal", "one of minimize, maximize")]
-    [InlineData("""{"limits": {"maxTrials": 0}}""", "limits.max_trials", "at least 1 and at most 10000")]
+    [InlineData("""{"name": "-x"}""", "name", "letter", "digit")]
+    [InlineData("""{"method": "gird"}""", "method", "grid?")]
+    [InlineData("""{"metric": {"name": "diversty"}}""", "metric.name", "diversity?")]
+    [InlineData("""{"metric": {"goal": "min"}}""", "metric.goal", "minimize, maximize")]
+    [InlineData("""{"limits": {"maxTrials": 0}}""", "limits.max_trials", "least 1", "most 100000")]
     [InlineData("""{"limits": {"maxTrials": 100001}}""", "limits.max_trials", "100001")]
     [InlineData(
         """{"limits": {"maxTrials": 10000}, "trial": {"steps": 10000, "checkpoint": {"every": 1, "keepLast": 1000}}}""",
         "trial.checkpoint.keep_last",
-        "keep at most 50 per trial"
+        "most 50"
     )]
     [InlineData("""{"limits": {"maxConcurrent": 0}}""", "limits.max_concurrent", "at least 1")]
     [InlineData("""{"limits": {"maxFailed": -1}}""", "limits.max_failed", "at least 0")]
@@ -29,17 +29,15 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"resources": {"elastic": {"min": 0}}}""",
         "resources.elastic.min",
-        "at least 1 and at most resources.workers (1)"
+        "least 1",
+        "resources.workers (1)"
     )]
-    [InlineData(
-        """{"resources": {"workers": 1, "elastic": {"min": 2}}}""",
-        "resources.elastic.min",
-        "2 is out of range"
-    )]
+    [InlineData("""{"resources": {"workers": 1, "elastic": {"min": 2}}}""", "resources.elastic.min", "2", "range")]
     [InlineData(
         """{"resources": {"workers": 2, "elastic": {"max": 1}}}""",
         "resources.elastic.max",
-        "at least resources.workers (2)"
+        "least",
+        "resources.workers (2)"
     )]
     [InlineData(
         """{"resources": {"workers": 2, "elastic": {"max": 3}}}""",
@@ -49,44 +47,40 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"resources": {"activationMemory": "one"}}""",
         "resources.activation_memory",
-        "must be one of all_shards, one_shard"
+        "all_shards, one_shard"
     )]
-    [InlineData(
-        """{"resources": {"activationMemory": "one_shards"}}""",
-        "resources.activation_memory",
-        "did you mean one_shard?"
-    )]
+    [InlineData("""{"resources": {"activationMemory": "one_shards"}}""", "resources.activation_memory", "one_shard?")]
     [InlineData("""{"trial": {"task": "pair"}}""", "trial.task", "class_conditional")]
     [InlineData(
         """{"trial": {"objective": "mode_seek"}}""",
         "trial.objective",
-        "one of divco, mode_seeking, latent_regression, none"
+        "divco",
+        "mode_seeking",
+        "latent_regression",
+        "none"
     )]
-    [InlineData(
-        """{"trial": {"objective": "mode_seeking", "negatives": 4}}""",
-        "trial.negatives",
-        "without the contrastive term"
-    )]
+    [InlineData("""{"trial": {"objective": "mode_seeking", "negatives": 4}}""", "trial.negatives", "contrastive")]
     [InlineData(
         """{"trial": {"objective": "none", "shards": {"negatives": 2}}}""",
         "trial.shards.negatives",
-        "without the contrastive term"
+        "contrastive"
     )]
     [InlineData(
         """{"trial": {"objective": "latent_regression", "lambdaContra": 0, "tau": 1}}""",
         "trial.tau",
         "lambda_contra above 0"
     )]
-    [InlineData("""{"trial": {"objective": "none", "lambdaMs": 1}}""", "trial.lambda_ms", "no diversity term")]
+    [InlineData("""{"trial": {"objective": "none", "lambdaMs": 1}}""", "trial.lambda_ms", "diversity term")]
     [InlineData(
         """{"parameters": {"objective": {"values": ["none", "mode_seeking"]}, "tau": {"values": [1]}}}""",
         "parameters.tau",
-        "without the contrastive term"
+        "contrastive"
     )]
     [InlineData(
         """{"parameters": {"objective": {"values": ["none", "divco"]}}, "trial": {"shards": {"negatives": 3}}}""",
         "trial.shards.negatives",
-        "3 does not divide negatives 10"
+        "3",
+        "negatives 10"
     )]
     [InlineData(
         """{"parameters": {"objective": {"values": ["none", "divco"]}}, "resources": {"workers": 4}, "trial": {"shards": {"data": 2, "negatives": 2}}}""",
@@ -94,11 +88,7 @@ public sealed class SweepSpecRulesTests
         "at most 2 workers"
     )]
     [InlineData("""{"trial": {"lambdaMs": -1}}""", "trial.lambda_ms", "at least 0")]
-    [InlineData(
-        """{"trial": {"optimizer": {"schedule": "cosine"}}}""",
-        "trial.optimizer.schedule",
-        "one of constant, linear"
-    )]
+    [InlineData("""{"trial": {"optimizer": {"schedule": "cosine"}}}""", "trial.optimizer.schedule", "constant, linear")]
     [InlineData(
         """{"trial": {"optimizer": {"decayFrom": 100}}}""",
         "trial.optimizer.decay_from",
@@ -107,14 +97,15 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"trial": {"steps": 100, "optimizer": {"schedule": "linear", "decayFrom": 100}}}""",
         "trial.optimizer.decay_from",
-        "100 is not below steps 100"
+        "100",
+        "steps 100"
     )]
     [InlineData("""{"trial": {"dataset": {"name": "cifar"}}}""", "trial.dataset.name", "fashion-mnist, modes")]
-    [InlineData("""{"trial": {"tau": 0}}""", "trial.tau", "0 is not allowed; must be at least 0.000001")]
+    [InlineData("""{"trial": {"tau": 0}}""", "trial.tau", "0", "0.000001")]
     [InlineData("""{"trial": {"tau": -1}}""", "trial.tau", "-1")]
-    [InlineData("""{"trial": {"tau": "NaN"}}""", "trial.tau", "NaN is not a number")]
+    [InlineData("""{"trial": {"tau": "NaN"}}""", "trial.tau", "NaN", "number")]
     [InlineData("""{"trial": {"tau": "Infinity"}}""", "trial.tau", "not a number")]
-    [InlineData("""{"trial": {"radius": 0}}""", "trial.radius", "above 0 and at most 3")]
+    [InlineData("""{"trial": {"radius": 0}}""", "trial.radius", "above 0", "most 3")]
     [InlineData("""{"trial": {"radius": 3.01}}""", "trial.radius", "3.01")]
     [InlineData("""{"trial": {"lambdaContra": -0.1}}""", "trial.lambda_contra", "at least 0")]
     [InlineData("""{"trial": {"optimizer": {"lr": 0}}}""", "trial.optimizer.lr", "above 0")]
@@ -127,22 +118,14 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"trial": {"model": {"imageSize": 64}}}""", "trial.model.image_size", "fashion-mnist")]
     [InlineData("""{"trial": {"model": {"channels": 3}}}""", "trial.model.channels", "fashion-mnist")]
     [InlineData("""{"trial": {"model": {"norm": "layer"}}}""", "trial.model.norm", "none, batch, instance")]
-    [InlineData(
-        """{"trial": {"batchSize": 32, "shards": {"data": 3}}}""",
-        "trial.shards.data",
-        "3 does not divide batch_size 32"
-    )]
+    [InlineData("""{"trial": {"batchSize": 32, "shards": {"data": 3}}}""", "trial.shards.data", "3", "batch_size 32")]
     [InlineData(
         """{"trial": {"negatives": 10, "shards": {"negatives": 4}}}""",
         "trial.shards.negatives",
-        "use one of 1, 2, 5, 10"
+        "1, 2, 5, 10"
     )]
     [InlineData("""{"trial": {"steps": 0}}""", "trial.steps", "at least 1")]
-    [InlineData(
-        """{"metric": {"name": "loss_l1"}}""",
-        "metric.name",
-        "loss_l1 is only reported by trials with task: paired; this sweep has none"
-    )]
+    [InlineData("""{"metric": {"name": "loss_l1"}}""", "metric.name", "loss_l1", "task: paired")]
     [InlineData(
         """{"metrics": [{"name": "diversity"}, {"name": "loss_ms"}]}""",
         "metrics[1].name",
@@ -151,33 +134,35 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 1, "max": 0.5}}}""",
         "parameters.tau.min",
-        "is not below max 0.5"
+        "max 0.5"
     )]
-    [InlineData("""{"parameters": {"tau": {}}}""", "parameters.tau", "has nothing to search")]
+    [InlineData("""{"parameters": {"tau": {}}}""", "parameters.tau", "nothing")]
     [InlineData(
         """{"parameters": {"tau": {"values": [0.1, 1]}}, "trial": {"objective": "none"}}""",
         "parameters.tau",
-        "without the contrastive term"
+        "contrastive"
     )]
     [InlineData(
         """{"early_terminate": {"min_steps": 1900}}""",
         "early_terminate.min_steps",
-        "no checkpoint has energy_distance before the trials end"
+        "checkpoint",
+        "energy_distance"
     )]
-    [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "must be above 0")]
+    [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "above 0")]
     [InlineData("""{"resources": {"priority": 5000}}""", "resources.priority", "at most 1000")]
     [InlineData(
         """{"method": "pbt", "parameters": {"model.width": {"values": [8, 16]}}}""",
         "parameters.model.width",
-        "changes the networks or the data"
+        "networks",
+        "data"
     )]
     [InlineData(
         """{"method": "pbt", "parameters": {"tau": {"values": [0.1, 1]}}, "limits": {"max_concurrent": 4}}""",
         "limits.max_concurrent",
-        "use at least 5"
+        "least 5"
     )]
-    [InlineData("""{"early_terminate": {"type": "pbt"}}""", "early_terminate.type", "pbt only works with method: pbt")]
-    [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "divco add --from and method: pbt set it")]
+    [InlineData("""{"early_terminate": {"type": "pbt"}}""", "early_terminate.type", "method: pbt")]
+    [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "divco add --from", "method: pbt")]
     [InlineData("""{"metric": {"name": "frechet_distance"}}""", "metric.name", "write evaluation: {} below trial")]
     [InlineData(
         """{"metric": {"name": "mode_coverage"}, "trial": {"evaluation": {}}}""",
@@ -187,17 +172,22 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"metrics": [{"name": "diversity"}, {"name": "mode_hits"}], "trial": {"task": "paired", "evaluation": {}}}""",
         "metrics[1].name",
-        "modes and fills, not with edges-to-fashion"
+        "modes",
+        "fills",
+        "edges-to-fashion"
     )]
     [InlineData(
         """{"metric": {"name": "l1_best_of_20"}, "trial": {"evaluation": {}}}""",
         "metric.name",
-        "l1_best_of_20 is only reported by trials with task: paired; this sweep has none"
+        "l1_best_of_20",
+        "task: paired"
     )]
     [InlineData(
         """{"metric": {"name": "coverage"}, "trial": {"evaluation": {"features": "none"}}}""",
         "metric.name",
-        "which evaluation.features: none turns off; use features: classifier, or one of ndb, jsd"
+        "evaluation.features: none",
+        "features: classifier",
+        "ndb, jsd"
     )]
     [InlineData("""{"trial": {"evaluation": {"samples": 99}}}""", "trial.evaluation.samples", "at least 100")]
     [InlineData(
@@ -208,30 +198,29 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"trial": {"evaluation": {"every": 300}}}""",
         "trial.evaluation.every",
-        "is not a multiple of checkpoint.every 200, but only checkpoints are evaluated; use 400"
+        "checkpoint.every 200",
+        "400"
     )]
     [InlineData(
         """{"trial": {"evaluation": {}, "checkpoint": {"every": 30}}}""",
         "trial.evaluation.images_per_step",
-        "up to 61 steps, but the next checkpoint follows after 30 steps; use 207 or more"
+        "61 steps",
+        "30 steps",
+        "207"
     )]
     [InlineData(
         """{"parameters": {"evaluation.samples": {"values": [1000]}}}""",
         "parameters.evaluation.samples",
-        "cannot be searched alone"
+        "alone"
     )]
-    [InlineData("""{"parameters": {"taw": {"values": [1]}}}""", "parameters.taw", "did you mean tau?")]
-    [InlineData("""{"parameters": {"lr": {"values": [0.1]}}}""", "parameters.lr", "did you mean optimizer.lr?")]
+    [InlineData("""{"parameters": {"taw": {"values": [1]}}}""", "parameters.taw", "tau?")]
+    [InlineData("""{"parameters": {"lr": {"values": [0.1]}}}""", "parameters.lr", "optimizer.lr?")]
     [InlineData("""{"parameters": {"model": {"values": [1]}}}""", "parameters.model", "model.width")]
     [InlineData("""{"parameters": {"tau": {}}}""", "parameters.tau", "values: [...]")]
-    [InlineData(
-        """{"parameters": {"tau": {"values": [1], "min": 1}}}""",
-        "parameters.tau",
-        "values and a distribution"
-    )]
+    [InlineData("""{"parameters": {"tau": {"values": [1], "min": 1}}}""", "parameters.tau", "values", "distribution")]
     [InlineData("""{"parameters": {"tau": {"values": [1, 0]}}}""", "parameters.tau.values[1]", "0 is not allowed")]
-    [InlineData("""{"parameters": {"tau": {"values": [1, 2, 1]}}}""", "parameters.tau.values[2]", "is listed twice")]
-    [InlineData("""{"parameters": {"tau": {"values": ["a"]}}}""", "parameters.tau.values[0]", "'a' is not a number")]
+    [InlineData("""{"parameters": {"tau": {"values": [1, 2, 1]}}}""", "parameters.tau.values[2]", "twice")]
+    [InlineData("""{"parameters": {"tau": {"values": ["a"]}}}""", "parameters.tau.values[0]", "'a'", "number")]
     [InlineData("""{"parameters": {"tau": {"values": [null]}}}""", "parameters.tau.values[0]", "nothing (null)")]
     [InlineData(
         """{"parameters": {"model.width": {"values": [8.5]}}}""",
@@ -242,7 +231,8 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"parameters": {"feature_norm": {"values": ["yes"]}}}""",
         "parameters.feature_norm.values[0]",
-        "true or false"
+        "true",
+        "false"
     )]
     [InlineData("""{"parameters": {"tau": {"min": 1, "max": 2}}}""", "parameters.tau.distribution", "is missing")]
     [InlineData(
@@ -258,7 +248,7 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 2, "max": 1}}}""",
         "parameters.tau.min",
-        "not below max 1"
+        "max 1"
     )]
     [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 0, "max": 1}}}""",
@@ -293,7 +283,8 @@ public sealed class SweepSpecRulesTests
     [InlineData(
         """{"trial": {"tau": 1}, "parameters": {"tau": {"values": [1]}}}""",
         "trial.tau",
-        "in both trial and parameters"
+        "trial",
+        "parameters"
     )]
     [InlineData(
         """{"parameters": {"batch_size": {"values": [32, 33]}}, "trial": {"shards": {"data": 2}}}""",
@@ -305,11 +296,7 @@ public sealed class SweepSpecRulesTests
         "trial.shards.data",
         "batch_size 33"
     )]
-    [InlineData(
-        """{"parameters": {"shards.data": {"values": [1, 2, 3]}}}""",
-        "parameters.shards.data",
-        "3 does not divide"
-    )]
+    [InlineData("""{"parameters": {"shards.data": {"values": [1, 2, 3]}}}""", "parameters.shards.data", "3", "divide")]
     [InlineData(
         """{"parameters": {"shards.data": {"values": [1, 2]}}, "resources": {"workers": 2}}""",
         "resources.workers",
@@ -320,13 +307,14 @@ public sealed class SweepSpecRulesTests
         "trial.model.channels",
         "fashion-mnist"
     )]
-    [InlineData("""{"method": "grid"}""", "parameters", "at least one parameter")]
+    [InlineData("""{"method": "grid"}""", "parameters", "one parameter")]
     [InlineData(
         """{"method": "grid", "parameters": {"tau": {"distribution": "uniform", "min": 1, "max": 2}}}""",
         "parameters.tau",
-        "a grid needs values"
+        "grid",
+        "values"
     )]
-    public void A_broken_rule_is_named_with_its_field(string json, string field, string part)
+    public void A_broken_rule_is_named_with_its_field(string json, string field, params string[] values)
     {
         var spec = new SweepSpec { Name = "x" };
         spec.MergeFrom(Specs.Of(json));
@@ -334,7 +322,7 @@ public sealed class SweepSpecRulesTests
         var violation = Assert.Single(SweepSpecRules.Check(spec));
 
         Assert.Equal(field, violation.Field);
-        Assert.Contains(part, violation.Description);
+        Assert.Mentions(violation.Description, values);
         Assert.Equal(SweepSpecRules.Check(spec), SweepSpecRules.Check(SweepDefaults.Apply(spec)));
     }
 

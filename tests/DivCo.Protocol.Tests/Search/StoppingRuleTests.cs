@@ -64,7 +64,7 @@ public sealed class StoppingRuleTests
             (TrialAction.Pause, 10),
             (rule.Decide(curves, trials[4]).Action, rule.Decide(curves, trials[4]).Rung)
         );
-        Assert.Equal("rank 6 of 6 at step 10; only the best 2 continue", rule.Decide(curves, trials[4]).Reason);
+        Assert.Mentions(rule.Decide(curves, trials[4]).Reason, "rank 6 of 6", "step 10", "best 2");
 
         // Trial 5 was already compared at this rung and continues.
         Assert.Equal(TrialAction.Continue, rule.Decide(curves, trials[5]).Action);

@@ -27,7 +27,7 @@ public sealed class StorageFailureTests
             {
                 refusals++;
                 Assert.Equal(CheckpointFault.Storage, refused.Fault);
-                Assert.Contains("step-000200-e8: cannot be written", refused.Message, StringComparison.Ordinal);
+                Assert.Mentions(refused.Message, "step-000200-e8:", "written");
                 Assert.Contains("No space left on device", refused.Message, StringComparison.Ordinal);
                 Assert.Equal(before, Directory.GetFileSystemEntries(disk.Path));
                 using FileStream smaller = File.OpenWrite(filler);

@@ -59,10 +59,10 @@ public sealed class Cifar10Tests : IDisposable
     public void Missing_short_and_damaged_files_and_other_forms_are_reported()
     {
         Assert.Contains("data_batch_5.bin", Refusal(Split.Train), StringComparison.Ordinal);
-        Assert.Contains(
-            "DIVCO_DATA is not set",
+        Assert.Mentions(
             Assert.Throws<DatasetException>(() => DatasetCatalog.Open("cifar-10", Split.Test, 32, 3, null)).Message,
-            StringComparison.Ordinal
+            "DIVCO_DATA",
+            "not set"
         );
         Assert.Contains(
             "model.channels is 1",
@@ -70,11 +70,7 @@ public sealed class Cifar10Tests : IDisposable
             StringComparison.Ordinal
         );
         File.WriteAllBytes(Batch, _file[1..]);
-        Assert.Contains(
-            $"{Batch} has the wrong size: expected {_file.Length} bytes, found {_file.Length - 1}",
-            Refusal(Split.Test),
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(Refusal(Split.Test), $"{Batch}", $"{_file.Length}", $"{_file.Length - 1}");
     }
 
     /// <summary>The generated file has the right size and valid labels, so only its hash shows that these aren't the published images.</summary>

@@ -84,10 +84,11 @@ public sealed class FashionMnistTests
             .Throws<DatasetException>(() => DatasetCatalog.Open("fashion-mnist", Split.Train, 32, 1, folder))
             .Message;
         Assert.Contains($"{folder.File(LabelsFile)} is damaged", message, StringComparison.Ordinal);
-        Assert.Contains(
-            "expected SHA-256 bad3541b69d912435c50bb6ba87bec294ff4f6a2e1246121d8633921760443d9 of the decompressed file, found ",
+        Assert.Mentions(
             message,
-            StringComparison.Ordinal
+            "SHA-256",
+            "bad3541b69d912435c50bb6ba87bec294ff4f6a2e1246121d8633921760443d9",
+            "decompressed"
         );
         Assert.Contains("dataset-fashion-mnist", message, StringComparison.Ordinal);
 

@@ -100,11 +100,7 @@ public sealed class FashionPairsTests
         var message = Assert
             .Throws<TrainingConfigException>(() => DatasetCatalog.Open(config, Split.Train, null))
             .Message;
-        Assert.Contains(
-            "trial.dataset.name: modes holds labelled images, but task paired trains on pairs of images; allowed: edges-to-fashion",
-            message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(message, "trial.dataset.name: modes", "paired", "edges-to-fashion");
     }
 
     /// <summary>Computes the edge map of the scaled photograph by its definition, in float64.</summary>

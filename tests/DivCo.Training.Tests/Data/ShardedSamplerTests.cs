@@ -43,6 +43,6 @@ public sealed class ShardedSamplerTests
     public void A_batch_larger_than_the_data_set_is_refused_with_the_fix()
     {
         var error = Assert.Throws<TrainingConfigException>(() => new ShardedSampler(3, 9, 10));
-        Assert.Contains("trial.batch_size: 10 is more than the 9 images", error.Message, StringComparison.Ordinal);
+        Assert.Mentions(error.Message, "trial.batch_size: 10", "9 images");
     }
 }

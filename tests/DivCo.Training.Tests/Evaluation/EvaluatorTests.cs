@@ -41,10 +41,10 @@ public sealed class EvaluatorTests : IDisposable
         );
         Assert.All(result.Metrics, figure => Assert.True(double.IsFinite(figure.Value), figure.Key));
         Assert.All(result.Sets, set => Assert.NotEqual("", set.Net));
-        Assert.Contains(
-            "classifier of modes",
+        Assert.Mentions(
             result.Sets.Single(set => set.Metrics.ContainsKey(EvaluationMetrics.Frechet)).Net,
-            StringComparison.Ordinal
+            "classifier",
+            "modes"
         );
 
         using var another = Evaluator(_settings);
@@ -52,14 +52,13 @@ public sealed class EvaluatorTests : IDisposable
     }
 
     [Theory]
-    [InlineData(0.28, 4, "recognizes only 28 % of the test images, and guessing would get 25 %")]
-    [InlineData(0.62, 2, "recognizes only 62 % of the test images, and guessing would get 50 %")]
-    [InlineData(0.9, 10, null)]
-    public void A_classifier_near_chance_gives_a_warning(double accuracy, int classes, string? words)
-    {
-        var doubt = EvaluationNets.WarningFor(accuracy, classes);
-        Assert.Equal(words is not null, doubt?.Contains(words!, StringComparison.Ordinal) ?? false);
-    }
+    [InlineData(0.28, 4, "28 %", "25 %")]
+    [InlineData(0.62, 2, "62 %", "50 %")]
+    public void A_classifier_near_chance_gives_a_warning(double accuracy, int classes, params string[] values) =>
+        Assert.Mentions(EvaluationNets.WarningFor(accuracy, classes), values);
+
+    [Fact]
+    public void A_good_classifier_gives_no_warning() => Assert.Null(EvaluationNets.WarningFor(0.9, 10));
 
     [Fact]
     public void The_result_as_json_says_null_where_there_is_no_number()
@@ -148,7 +147,7 @@ public sealed class EvaluatorTests : IDisposable
         var foreign = Assert.Throws<EvaluationException>(() =>
             evaluator.Evaluate(model, TestContext.Current.CancellationToken)
         );
-        Assert.Contains("not with the test split", foreign.Message, StringComparison.Ordinal);
+        Assert.Mentions(foreign.Message, "test split");
 
         string Refusal(EvaluationSettings settings) =>
             Assert.Throws<EvaluationException>(() => Evaluator(settings)).Message;

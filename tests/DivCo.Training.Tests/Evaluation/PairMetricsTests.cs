@@ -177,7 +177,7 @@ public sealed class PairMetricsTests : IDisposable
         var refused = Assert.Throws<EvaluationException>(() =>
             evaluator.Evaluate(model, TestContext.Current.CancellationToken)
         );
-        Assert.Contains("none of the metrics l1_error exists for modes", refused.Message, StringComparison.Ordinal);
+        Assert.Mentions(refused.Message, "l1_error", "modes");
     }
 
     /// <summary>

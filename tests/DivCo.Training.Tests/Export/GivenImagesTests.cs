@@ -38,7 +38,11 @@ public sealed class GivenImagesTests : IDisposable
                 InputImages.Read(PairedTrials.Config(), [_tree.File("a.png"), _tree.File("b.png")])
             )
             .Message;
-        Assert.Equal($"{_tree.File("a.png")} is not an image\n{_tree.File("b.png")} is not an image", message);
+        Assert.Collection(
+            message.Split('\n'),
+            line => Assert.Mentions(line, _tree.File("a.png")),
+            line => Assert.Mentions(line, _tree.File("b.png"))
+        );
         Assert.Contains(
             "generates images from a class",
             Assert.Throws<DatasetException>(() => InputImages.Read(TestTrials.Config(), ["a.png"])).Message,

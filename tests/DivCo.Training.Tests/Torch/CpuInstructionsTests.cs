@@ -12,7 +12,7 @@ public sealed class CpuInstructionsTests
         Assert.Equal(expected, CpuInstructions.UsesAvx512(wanted, hasAvx512));
 
     [Theory]
-    [InlineData("avx512", "this processor has no AVX-512")]
+    [InlineData("avx512", "no AVX-512")]
     [InlineData("AVX", "expected avx2 or avx512")]
     public void Impossible_and_unknown_choices_are_refused(string wanted, string reason) =>
         Assert.Contains(

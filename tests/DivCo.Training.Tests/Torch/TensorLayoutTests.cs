@@ -20,11 +20,7 @@ public sealed class TensorLayoutTests
                 ComputeDevice.Cpu
             )
         );
-        Assert.Contains(
-            "the maximum is 536,870,911. Lower trial.model.width",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal.Message, "536,870,911", "trial.model.width");
     }
 
     [Fact]

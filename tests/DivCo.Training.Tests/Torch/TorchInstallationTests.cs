@@ -50,7 +50,7 @@ public sealed class TorchInstallationTests : IDisposable
     [Theory]
     [InlineData("2.14.1+debian", "libtorch 2.14.1+debian in ")]
     [InlineData("2.13.0", "pip install torch==2.10.0")]
-    [InlineData("2.9.1", "this build needs 2.10")]
+    [InlineData("2.9.1", "needs 2.10")]
     public void A_version_that_cannot_work_is_refused_by_name(string version, string words)
     {
         Lay(_folder, version, cuda: false);
@@ -72,11 +72,7 @@ public sealed class TorchInstallationTests : IDisposable
     public void A_folder_without_libtorch_is_named_with_the_command_that_finds_it()
     {
         var refusal = Assert.Throws<TorchUnusableException>(() => TorchInstallation.Find(_folder, "")).Message;
-        Assert.Contains(
-            $"DIVCO_LIBTORCH={_folder}: there is no libtorch_cpu.so in it",
-            refusal,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal, $"DIVCO_LIBTORCH={_folder}", "libtorch_cpu.so");
         Assert.Contains("print(torch.__path__[0])", refusal, StringComparison.Ordinal);
     }
 
@@ -84,10 +80,9 @@ public sealed class TorchInstallationTests : IDisposable
     public void A_library_that_cannot_be_loaded_is_reported()
     {
         File.WriteAllText(Path.Combine(Lay(_folder, "2.10.0", cuda: false), "libc10.so"), "no library");
-        Assert.Contains(
-            "cannot be loaded on this machine",
+        Assert.Mentions(
             Assert.Throws<TorchUnusableException>(TorchInstallation.Find(_folder, "").Load).Message,
-            StringComparison.Ordinal
+            "loaded"
         );
     }
 

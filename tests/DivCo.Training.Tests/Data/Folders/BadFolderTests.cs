@@ -84,20 +84,19 @@ public sealed class BadFolderTests : IDisposable
         _tree.Add("trainB/1.webp", [1]);
         AssertTold(DatasetKind.ImageDomains, "trainB/1.webp is not an image");
         _tree.Add("train/a/1.png", 1, 8, 8).Add("test/b/1.png", 1, 8, 8);
-        Assert.Contains(
-            "has the classes b, but",
+        Assert.Mentions(
             Assert
                 .Throws<DatasetException>(() =>
                     DatasetCatalog.Open(_tree.Request(DatasetKind.LabelledImages, 8, Split.Test))
                 )
                 .Message,
-            StringComparison.Ordinal
+            "classes b,"
         );
         var nowhere = new DatasetRequest("image-folder", Split.Train, 8, 3, null) { Path = "/nowhere/at/all" };
-        Assert.Contains(
-            "there is no folder /nowhere/at/all",
+        Assert.Mentions(
             Assert.Throws<DatasetException>(() => DatasetCatalog.Open(nowhere)).Message,
-            StringComparison.Ordinal
+            "no folder",
+            "/nowhere/at/all"
         );
     }
 

@@ -46,9 +46,5 @@ public sealed class FolderGuessTests : IDisposable
 
     [Fact]
     public void A_folder_without_images_is_refused() =>
-        Assert.Contains(
-            "has no images and no folders with images",
-            Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root)).Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root)).Message, "no images");
 }

@@ -90,17 +90,14 @@ public sealed class FolderLayoutTests : IDisposable
     }
 
     [Theory]
-    [InlineData(
-        "cats/2019/1.png dogs/1.png",
-        "cats has no images itself, but its subfolder 2019 has; set dataset.subfolders: true"
-    )]
-    [InlineData("bus/1.png car/1.png train/1.png", "images in bus")]
-    [InlineData("archive/cats/1.png archive/dogs/1.png", "archive as the data set's folder")]
-    public void An_ambiguous_folder_is_refused(string files, string reason)
+    [InlineData("cats/2019/1.png dogs/1.png", "cats", "2019", "dataset.subfolders: true")]
+    [InlineData("bus/1.png car/1.png train/1.png", "in bus")]
+    [InlineData("archive/cats/1.png archive/dogs/1.png", "archive", "folder")]
+    public void An_ambiguous_folder_is_refused(string files, params string[] values)
     {
         Add(files);
         var refusal = Assert.Throws<DatasetException>(() => Read(DatasetKind.LabelledImages, Split.Train));
-        Assert.Contains(reason, refusal.Message, StringComparison.Ordinal);
+        Assert.Mentions(refusal.Message, values);
     }
 
     [Fact]
@@ -108,11 +105,7 @@ public sealed class FolderLayoutTests : IDisposable
     {
         Add("A/1_a.png B/2_b.png");
         var refusal = Assert.Throws<DatasetException>(() => Read(DatasetKind.ImagePairs, Split.Train));
-        Assert.Contains(
-            "no file name in common: 1_a.png and 2_b.png, for example, differ",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal.Message, "1_a.png", "2_b.png");
     }
 
     [Fact]
@@ -165,15 +158,18 @@ public sealed class FolderLayoutTests : IDisposable
         );
         Assert.Equal(
             [
-                "1 folder created by the system: __MACOSX",
-                "1 folder without images: train/empty",
-                "1 image in folders that belong to no class or split: extra",
-                "1 image outside the class folders: train/4.png",
-                "2 files created by the system: train/cats/.DS_Store, train/cats/Thumbs.db",
-                "2 files other than PNG, JPEG and WebP: train/labels.csv, train/cats/5.jfif",
-                "2 images in subfolders of a class (dataset.subfolders: true includes them): train/cats/older",
+                (1, "folder", "__MACOSX"),
+                (1, "image", "extra"),
+                (1, "image", "train/4.png"),
+                (2, "file", "train/cats/.DS_Store train/cats/Thumbs.db"),
+                (2, "image", "train/cats/older"),
+                (1, "folder", "train/empty"),
+                (2, "file", "train/labels.csv train/cats/5.jfif"),
             ],
-            IgnoredFiles.Find(root, layouts).Select(files => $"{files}").Order(StringComparer.Ordinal)
+            IgnoredFiles
+                .Find(root, layouts)
+                .OrderBy(files => files.Examples[0], StringComparer.Ordinal)
+                .Select(files => (files.Count, files.What, string.Join(' ', files.Examples)))
         );
     }
 

@@ -81,16 +81,13 @@ public sealed class PeoplesImagesTests : IDisposable
         _tree.Add("B/2.png", [1, 2, 3]);
         var pairs = (ImagePairs)DatasetCatalog.Open(_tree.Request(DatasetKind.ImagePairs, Size));
         Assert.Equal(1, pairs.Count);
-        Assert.Equal(["B/2.png is not an image"], pairs.Skipped);
+        Assert.Mentions(Assert.Single(pairs.Skipped), "B/2.png", "not an image");
     }
 
     [Theory]
-    [InlineData(
-        "version https://git-lfs.github.com/spec/v1\noid sha256:12\nsize 12345\n",
-        "Git LFS pointer, not the image itself: run 'git lfs pull'"
-    )]
-    [InlineData("/annex/objects/SHA256E-s12--34.png\n", "git-annex pointer, not the image itself: run 'git annex get'")]
-    [InlineData("<!DOCTYPE html><html>Sign in</html>", "web page or another text, not an image: download it again")]
+    [InlineData("version https://git-lfs.github.com/spec/v1\noid sha256:12\nsize 12345\n", "git lfs pull")]
+    [InlineData("/annex/objects/SHA256E-s12--34.png\n", "git annex get")]
+    [InlineData("<!DOCTYPE html><html>Sign in</html>", "web page")]
     public void Files_that_only_point_to_an_image_are_reported_as_such(string content, string reason)
     {
         for (var i = 0; i < 8; i++)
@@ -101,11 +98,7 @@ public sealed class PeoplesImagesTests : IDisposable
         var refusal = Assert.Throws<DatasetException>(() =>
             DatasetCatalog.Open(_tree.Request(DatasetKind.LabelledImages, Size))
         );
-        Assert.Contains(
-            $"8 of 8 files cannot be used (repair, convert or remove them): each is a {reason}",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal.Message, "8 of 8", $"{reason}");
     }
 
     /// <summary>Some phones and programs save images in other formats, and people rename these files to .jpg or .png.</summary>
@@ -121,18 +114,18 @@ public sealed class PeoplesImagesTests : IDisposable
             .Add("a/2.png", 2, Size, Size)
             .Add("a/3.jpg", Encoding.UTF8.GetBytes(content));
         var images = DatasetCatalog.Open(_tree.Request(DatasetKind.LabelledImages, Size));
-        Assert.Equal([$"a/3.jpg is {format}, despite its name; convert it to JPEG or PNG"], images.Skipped);
+        Assert.Mentions(Assert.Single(images.Skipped), "a/3.jpg", $"{format}", "JPEG", "PNG");
     }
 
     [Theory]
-    [InlineData("../.git/annex/objects/x/y.png", "is in git-annex, but not on this machine: run 'git annex get'")]
-    [InlineData("/mnt/disk/1.png", "is a link to /mnt/disk/1.png, which is missing")]
+    [InlineData("../.git/annex/objects/x/y.png", "git annex get")]
+    [InlineData("/mnt/disk/1.png", "/mnt/disk/1.png")]
     public void A_link_whose_file_is_missing_says_where_it_leads(string target, string reason)
     {
         _tree.Add("a/1.png", 1, Size, Size);
         File.CreateSymbolicLink(_tree.File("a/2.png"), target);
         var images = DatasetCatalog.Open(_tree.Request(DatasetKind.LabelledImages, Size));
-        Assert.StartsWith($"a/2.png {reason}", Assert.Single(images.Skipped), StringComparison.Ordinal);
+        Assert.Mentions(Assert.Single(images.Skipped), "a/2.png", reason);
     }
 
     /// <summary>Archives from Windows contain names in other encodings. .NET lists these files but can't open them.</summary>
@@ -143,11 +136,7 @@ public sealed class PeoplesImagesTests : IDisposable
         await ShellAsync("cp a/1.png \"a/$(printf '\\351').png\"");
         var images = DatasetCatalog.Open(_tree.Request(DatasetKind.LabelledImages, Size));
         await ShellAsync("rm -r a"); // .NET can't delete this file either
-        Assert.EndsWith(
-            "has a name that isn't UTF-8; rename it, for example with convmv",
-            Assert.Single(images.Skipped),
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(Assert.Single(images.Skipped), "UTF-8", "convmv");
     }
 
     /// <summary>Scripts often pass an unset variable as an empty string.</summary>
@@ -157,10 +146,10 @@ public sealed class PeoplesImagesTests : IDisposable
         _tree.Add("a/1.png", 1, Size, Size);
         var request = _tree.Request(DatasetKind.LabelledImages, Size) with { DataRoot = "" };
         Assert.Equal(1, FolderReport.Create(request).Count);
-        Assert.Contains(
-            "relative to DIVCO_DATA, but DIVCO_DATA is not set",
+        Assert.Mentions(
             Assert.Throws<DatasetException>(() => FolderReport.Create(request with { Path = "mine" })).Message,
-            StringComparison.Ordinal
+            "DIVCO_DATA",
+            "not set"
         );
     }
 

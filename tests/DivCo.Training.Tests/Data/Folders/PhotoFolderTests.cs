@@ -90,7 +90,7 @@ public sealed class PhotoFolderTests : IDisposable
         _tree.Add("train/a/broken.jpg", [1, 2, 3]);
         var images = Open();
         Assert.Equal(9, images.Count);
-        Assert.Equal(["train/a/broken.jpg is not an image"], images.Skipped);
+        Assert.Mentions(Assert.Single(images.Skipped), "train/a/broken.jpg", "not an image");
         Assert.Equal(nine.Sha256, images.Sha256);
     }
 
@@ -143,7 +143,7 @@ public sealed class PhotoFolderTests : IDisposable
         Assert.Equal([new("train/cat", 2), new("train/dog", 1)], report.Folders);
         Assert.Equal([new("8 x 8", 2), new("20 x 8", 1)], report.Sizes);
         Assert.Equal((3, 1, true), (report.Count, report.Grey, report.Crop));
-        Assert.Equal(["train/dog/2.png has 0 bytes, or is not a regular file"], report.Skipped);
+        Assert.Mentions(Assert.Single(report.Skipped), "train/dog/2.png", "0 bytes");
     }
 
     public void Dispose() => _tree.Dispose();

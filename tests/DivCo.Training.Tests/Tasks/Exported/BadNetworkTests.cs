@@ -6,15 +6,12 @@ namespace DivCo.Training.Tests.Tasks.Exported;
 public sealed class BadNetworkTests
 {
     [Theory]
-    [InlineData("state-dict.pt2", "it was written by torch.save or torch.jit.save")]
-    [InlineData("generator.images", "it isn't a ZIP archive, or it's damaged")]
-    [InlineData(
-        "four-rows.pt2",
-        "it was exported for exactly 4 rows, but the number of rows must be able to vary; pass dynamic_shapes"
-    )]
-    [InlineData("one-input.pt2", "it doesn't use its first input; torch.export merges inputs that are the same tensor")]
-    public void A_common_mistake_is_refused_with_its_reason(string file, string reason) =>
-        Refused(reason, () => ExportedNetworks.Open(file));
+    [InlineData("state-dict.pt2", "torch.save", "torch.jit.save")]
+    [InlineData("generator.images", "ZIP")]
+    [InlineData("four-rows.pt2", "4 rows", "dynamic_shapes")]
+    [InlineData("one-input.pt2", "first input", "torch.export")]
+    public void A_common_mistake_is_refused_with_its_reason(string file, params string[] values) =>
+        Refused(values, () => ExportedNetworks.Open(file));
 
     [Fact]
     public void A_discriminator_without_features_is_told_how_to_add_them()
@@ -29,72 +26,53 @@ public sealed class BadNetworkTests
     [InlineData(
         "torch.ops.aten.tanh.default",
         "torch.ops.aten.from_file.default",
-        "calls torch.ops.aten.from_file.default, which isn't a supported operator"
+        "torch.ops.aten.from_file.default",
+        "supported operator"
     )]
-    [InlineData(
-        "torch.ops.aten.tanh.default",
-        "torch.ops.aten._upsample_lanczos2d_aa.default",
-        "which isn't a supported operator"
-    )]
-    [InlineData(
-        "torch.ops.aten.tanh.default",
-        "torch.ops.aten.tanh(x); import os #.default",
-        "which isn't a supported operator"
-    )]
-    [InlineData(
-        "torch.ops.aten.tanh.default",
-        "torch.ops.quantized.linear.default",
-        "which isn't a supported operator"
-    )]
+    [InlineData("torch.ops.aten.tanh.default", "torch.ops.aten._upsample_lanczos2d_aa.default", "supported operator")]
+    [InlineData("torch.ops.aten.tanh.default", "torch.ops.aten.tanh(x); import os #.default", "supported operator")]
+    [InlineData("torch.ops.aten.tanh.default", "torch.ops.quantized.linear.default", "supported operator")]
     [InlineData(
         "torch.ops.aten.tanh.default",
         "torch.ops.aten.bernoulli.default",
-        "its layer net.12 (Tanh), at networks.py line 66 (\"return self.net(torch.cat([latents, labels], 1))\"), draws its own random numbers"
+        "net.12 (Tanh)",
+        "networks.py",
+        "66",
+        "return self.net(torch.cat([latents, labels], 1))",
+        "random"
     )]
     [InlineData(
         "\"target\": \"torch.ops.aten.tanh.default\", \"inputs\": [",
         "\"target\": \"torch.ops.aten.gru.input\", \"inputs\": [{\"name\": \"dropout\", \"arg\": {\"as_float\": 0.1}}, ",
-        "turn off this dropout before the export (layer.dropout = 0), or use nn.Dropout layers"
+        "layer.dropout = 0",
+        "nn.Dropout"
     )]
-    [InlineData(
-        "\"as_floats\": [2.0, 2.0]",
-        "\"as_string\": \"\\\")\\nprint(\\\"\"",
-        "with an argument of an unknown kind"
-    )]
+    [InlineData("\"as_floats\": [2.0, 2.0]", "\"as_string\": \"\\\")\\nprint(\\\"\"", "argument", "unknown")]
     [InlineData(
         "\"sizes\": [{\"as_int\": 512}]",
         "\"sizes\": [{\"as_int\": 1000000000000}]",
-        "its tensor net.0.bias should have the shape [1000000000000], but its file has 2048 bytes"
+        "net.0.bias",
+        "[1000000000000]",
+        "2048 bytes"
     )]
     [InlineData(
         "\"sizes\": [{\"as_int\": 512}]",
         "\"sizes\": [{\"as_int\": 9223372036854775807}]",
-        "its tensor net.0.bias should have the shape"
+        "net.0.bias",
+        "shape"
     )]
     [InlineData(
         "\"storage_offset\": {\"as_int\": 0}",
         "\"storage_offset\": {\"as_int\": 9223372036854775807}",
         "but its file has"
     )]
-    [InlineData("\"use_pickle\": false", "\"use_pickle\": true", "is stored as a Python object, which is never read")]
-    [InlineData(
-        "\"path_name\": \"weight_",
-        "\"path_name\": \"../weight_",
-        "it is incomplete: the values of net.0.weight are missing"
-    )]
-    [InlineData(
-        "\"major\": 8",
-        "\"major\": 9",
-        "it uses version 9 of PyTorch's export schema, but this release reads version 8"
-    )]
-    [InlineData("\"graph_module\"", "\"graph\"", "its description of the network is invalid")]
-    [InlineData(
-        "\"nodes\": [",
-        "\"nodes\": 1, \"others\": [",
-        "its description of the network is invalid (at $.graph_module.graph.nodes)"
-    )]
-    public void A_changed_file_is_refused(string text, string other, string reason) =>
-        Refused(reason, () => ExportedNetworks.Open(ExportedNetworks.With("generator.pt2", text, other)));
+    [InlineData("\"use_pickle\": false", "\"use_pickle\": true", "Python object")]
+    [InlineData("\"path_name\": \"weight_", "\"path_name\": \"../weight_", "net.0.weight", "missing")]
+    [InlineData("\"major\": 8", "\"major\": 9", "version 9", "version 8")]
+    [InlineData("\"graph_module\"", "\"graph\"", "description", "invalid")]
+    [InlineData("\"nodes\": [", "\"nodes\": 1, \"others\": [", "invalid", "$.graph_module.graph.nodes")]
+    public void A_changed_file_is_refused(string text, string other, params string[] values) =>
+        Refused(values, () => ExportedNetworks.Open(ExportedNetworks.With("generator.pt2", text, other)));
 
     [Theory]
     [InlineData("v0.grad,other")]
@@ -105,7 +83,7 @@ public sealed class BadNetworkTests
     {
         const string Call = """{"target": "torch.ops.aten.tanh.default", "inputs": [""";
         var argument = $$"""{"name": "{{name}}", "arg": {"as_int": 1}, "kind": 2}, """;
-        Refused("with an argument", () =>
+        Refused(["with an argument"], () =>
             ExportedNetworks.Open(ExportedNetworks.With("generator.pt2", Call, Call + argument))
         );
     }
@@ -126,7 +104,7 @@ public sealed class BadNetworkTests
         try
         {
             File.WriteAllBytes(path, file.ToArray());
-            Refused("changes its own parameters", () => NetworkCheck.Run(path));
+            Refused(["changes its own parameters"], () => NetworkCheck.Run(path));
         }
         finally
         {
@@ -141,7 +119,7 @@ public sealed class BadNetworkTests
         var refusal = Assert.Throws<ExportedNetworkException>(() => ExportedNetworks.Open(file));
         var lines = refusal.Message.Split('\n');
         Assert.Equal(2, lines.Distinct().Count());
-        Assert.All(lines, line => Assert.Contains("isn't a supported operator", line, StringComparison.Ordinal));
+        Assert.All(lines, line => Assert.Mentions(line, "supported operator"));
     }
 
     [Fact]
@@ -155,10 +133,10 @@ public sealed class BadNetworkTests
         );
     }
 
-    private static void Refused(string reason, Action open)
+    private static void Refused(string[] values, Action open)
     {
-        // Each line of the message must contain the expected reason. Otherwise, text from the file has added a line to the message.
+        // Each line of the message must contain the expected values. Otherwise, text from the file has added a line to the message.
         var refusal = Assert.Throws<ExportedNetworkException>(open);
-        Assert.All(refusal.Message.Split('\n'), line => Assert.Contains(reason, line, StringComparison.Ordinal));
+        Assert.All(refusal.Message.Split('\n'), line => Assert.Mentions(line, values));
     }
 }

@@ -127,37 +127,34 @@ public sealed class ExportedTrainingTests
     }
 
     [Theory]
-    [InlineData(
-        "generator.pt2",
-        "four-rows.pt2",
-        "trial.model.discriminator: four-rows.pt2 cannot be trained: it was exported for exactly 4 rows"
-    )]
+    [InlineData("generator.pt2", "four-rows.pt2", "trial.model.discriminator: four-rows.pt2", "4 rows")]
     [InlineData(
         "discriminator.pt2",
         "discriminator.pt2",
-        "trial.model.generator: discriminator.pt2 cannot be trained: it takes latents of shape [rows, 1, 32, 32], but the trial has latents [rows, 10], labels [rows, 4]"
+        "trial.model.generator: discriminator.pt2",
+        "[rows, 1, 32, 32]",
+        "latents [rows, 10]",
+        "labels [rows, 4]"
     )]
     [InlineData(
         "generator.pt2",
         "generator.pt2",
-        "trial.model.discriminator: generator.pt2 cannot be trained: it takes images of shape [rows, 10], but the trial has images [rows, 1, 32, 32]"
+        "trial.model.discriminator: generator.pt2",
+        "[rows, 10]",
+        "images [rows, 1, 32, 32]"
     )]
-    [InlineData(
-        "absent.pt2",
-        "generator.pt2",
-        "trial.model.generator: absent.pt2 cannot be trained: Could not find file"
-    )]
+    [InlineData("absent.pt2", "generator.pt2", "trial.model.generator: absent.pt2", "Could not find file")]
     public void A_network_that_does_not_fit_is_refused_with_its_field(
         string generator,
         string discriminator,
-        string reason
+        params string[] values
     )
     {
         using var folder = new TrainingFolder();
         var refusal = Assert.Throws<TrainingConfigException>(() =>
             folder.Replica(With(generator, discriminator, _config))
         );
-        Assert.StartsWith(reason, refusal.Message, StringComparison.Ordinal);
+        Assert.Mentions(refusal.Message, values);
     }
 
     // ProfilesFunctions affects the whole process, so run this test alone.

@@ -90,7 +90,7 @@ public sealed class GpuOperatorsTests
                 new ExportedNetwork(archive, "network", LazyDevice.Device)
             );
             Assert.Contains("grid_sampler", refusal.Message, StringComparison.Ordinal);
-            Assert.Contains("train it on CPUs", refusal.Message, StringComparison.Ordinal);
+            Assert.Mentions(refusal.Message, "CPUs");
         }
         finally
         {

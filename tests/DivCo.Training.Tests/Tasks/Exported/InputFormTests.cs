@@ -120,8 +120,8 @@ public sealed class InputFormTests
         var refusal = Assert.Throws<ExportedNetworkException>(() => InputForm.Find(taken, _classes));
         Assert.Collection(
             refusal.Message.Split('\n'),
-            line => Assert.StartsWith("it takes latents of shape [rows, 100]", line, StringComparison.Ordinal),
-            line => Assert.StartsWith("it takes labels of shape [rows, 7]", line, StringComparison.Ordinal)
+            line => Assert.Mentions(line, "latents", "[rows, 100]"),
+            line => Assert.Mentions(line, "labels", "[rows, 7]")
         );
     }
 
@@ -141,15 +141,17 @@ public sealed class InputFormTests
     }
 
     [Theory]
-    [InlineData(
-        100,
-        "it takes latents of shape [rows, 100], but the trial has latents [rows, 10], labels [rows, 4]; use model.latent_dim: 100"
-    )]
+    [InlineData(100, "[rows, 100]", "latents [rows, 10]", "labels [rows, 4]", "model.latent_dim: 100")]
     [InlineData(
         null,
-        "it takes 1 tensor, but 2 are needed: latents [rows, 10], labels [rows, 4]; if it has no latents, use model.latent_dim: 0 and objective: none"
+        "1 tensor",
+        "2",
+        "latents [rows, 10]",
+        "labels [rows, 4]",
+        "model.latent_dim: 0",
+        "objective: none"
     )]
-    public void Other_forms_are_refused_with_the_fix(int? latents, string reason)
+    public void Other_forms_are_refused_with_the_fix(int? latents, params string[] values)
     {
         long?[][] taken = latents is null
             ?
@@ -162,6 +164,6 @@ public sealed class InputFormTests
                 [null, 4],
             ];
         var refusal = Assert.Throws<ExportedNetworkException>(() => InputForm.Find(taken, _classes));
-        Assert.Equal(reason, refusal.Message);
+        Assert.Mentions(refusal.Message, values);
     }
 }

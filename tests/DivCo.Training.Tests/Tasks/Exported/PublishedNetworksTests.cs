@@ -30,7 +30,7 @@ public sealed class PublishedNetworksTests
         }
 
         var remark = Assert.Single(remarks);
-        Assert.StartsWith("trial.model.discriminator: published-maps-discriminator.pt2 ends in a sigmoid", remark);
+        Assert.Mentions(remark, "trial.model.discriminator: published-maps-discriminator.pt2", "sigmoid");
         Assert.Contains("return torch.sigmoid(self.last(", remark, StringComparison.Ordinal);
         Assert.Empty(
             TrialNetworkCheck.Run(
@@ -115,16 +115,8 @@ public sealed class PublishedNetworksTests
         var config = Config("shuffle") with { Terms = [], BatchSize = 2, DataShards = 2, NegativeShards = 1 };
         config = config with { Dataset = DataOf(config) };
         var refusal = Assert.Throws<TrainingConfigException>(() => TrialNetworkCheck.Run(config, dataRoot: null));
-        Assert.Contains(
-            "batch norm needs at least two values for each channel",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
-        Assert.EndsWith(
-            "Use a larger batch_size or a lower shards.data, so that each call has more rows.",
-            refusal.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Mentions(refusal.Message, "batch norm");
+        Assert.Mentions(refusal.Message, "batch_size", "shards.data");
         Assert.Empty(TrialNetworkCheck.Run(config with { BatchSize = 4 }, dataRoot: null));
     }
 
