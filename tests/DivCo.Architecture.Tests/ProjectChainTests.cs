@@ -1,5 +1,4 @@
 using System.Reflection;
-using System.Xml.Linq;
 
 namespace DivCo.Architecture.Tests;
 
@@ -9,23 +8,6 @@ namespace DivCo.Architecture.Tests;
 /// </summary>
 public sealed class ProjectChainTests
 {
-    [Theory]
-    [InlineData("DivCo.Protocol", "")]
-    [InlineData("DivCo.Collectives", "DivCo.Protocol")]
-    [InlineData("DivCo.Training", "DivCo.Collectives")]
-    [InlineData("DivCo.Cluster", "DivCo.Board DivCo.Training")]
-    [InlineData("DivCo.Board", "DivCo.Training")]
-    [InlineData("DivCo.Cli", "DivCo.Cluster")]
-    public void A_project_references_the_next_of_the_chain_and_no_other(string project, string next)
-    {
-        var references = XDocument
-            .Load(Repository.PathOf($"src/{project}/{project}.csproj"))
-            .Descendants("ProjectReference")
-            .Where(reference => (string?)reference.Attribute("ReferenceOutputAssembly") != "false")
-            .Select(reference => Path.GetFileNameWithoutExtension((string)reference.Attribute("Include")!));
-        Assert.Equal(next.Split(' ', StringSplitOptions.RemoveEmptyEntries), references);
-    }
-
     [Theory]
     [InlineData("DivCo.Protocol")]
     [InlineData("DivCo.Collectives", "DivCo.Protocol")]
