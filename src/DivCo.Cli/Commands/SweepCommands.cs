@@ -242,6 +242,16 @@ internal static class SweepCommands
             return WriteState(await change(connection.Sweeps, id), terminal);
         }
 
+        // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
+        if (trial is not null && !isDone(State.Stopped))
+        {
+            try
+            {
+                return WriteState(await change(connection.Sweeps, id), terminal);
+            }
+            catch (RpcException intact) when (intact.StatusCode == StatusCode.FailedPrecondition) { }
+        }
+
         if (terminal.Json)
         {
             return WriteState(sweep, terminal);

@@ -44,10 +44,13 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
                 .ToList()
         );
 
+    public Task<bool> IsIntact(CoordinatorState state, int trial, string name) =>
+        Task.Run(() => Read(state, trial, name, verifies: true) is not null);
+
     /// <summary>Verifies the checkpoint from which a new trial would start. Returns why it can't be used, or null if it can.</summary>
     public async Task<string?> Check(CoordinatorState state, TrialOrigin origin) =>
-        await Task.Run(() => Read(state, origin.Trial, origin.Checkpoint, verifies: true)) is null
-            ? $"{origin.Checkpoint} of trial {origin.Trial} is gone or damaged; choose an earlier checkpoint with --from {origin.Trial}@STEP; "
+        !await IsIntact(state, origin.Trial, origin.Checkpoint)
+            ? $"{origin.Checkpoint} of trial {origin.Trial} is gone or damaged; train it again with divco resume {sweep}/{origin.Trial}, or choose an earlier checkpoint with --from {origin.Trial}@STEP; "
                 + $"the trial has kept the steps {string.Join(", ", state.Trials[origin.Trial].Checkpoints.Select(entry => entry.Step))}"
             : null;
 

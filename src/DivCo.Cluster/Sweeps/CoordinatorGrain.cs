@@ -2,6 +2,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
@@ -133,8 +134,14 @@ internal sealed class CoordinatorGrain(
 
     public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepPlan.Stop(state, trial), null));
 
-    public Task<SweepChange> Resume(int? trial, string? trace, bool inexact, bool fresh) =>
-        Change(trial, state => SweepPlan.Resume(state, trial, trace, inexact, fresh));
+    public async Task<SweepChange> Resume(int? trial, string? trace, bool inexact, bool fresh)
+    {
+        var named = State.Trials.ElementAtOrDefault(trial ?? -1);
+        var needsRepair =
+            named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
+            && !await _removal.IsIntact(State, named.Index, last.Name);
+        return await Change(trial, state => SweepPlan.Resume(state, trial, trace, inexact, fresh, needsRepair));
+    }
 
     public Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits, int? priority) =>
         Change(null, state => SweepExtension.Extend(state, spec, moreTrials, limits, priority));

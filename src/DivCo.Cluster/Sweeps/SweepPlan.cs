@@ -310,17 +310,19 @@ internal static class SweepPlan
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
     /// <param name="inexact">True to let trials continue from checkpoints of another hardware class or arithmetic, if they have to.</param>
     /// <param name="fresh">True to let the queued trials start over if they can't continue. Trials that can continue do so.</param>
+    /// <param name="needsRepair">True if the trial has succeeded, but its last checkpoint is gone or damaged. It then repeats its last steps.</param>
     public static (CoordinatorState? Next, string? Refusal) Resume(
         CoordinatorState state,
         int? index,
         string? trace,
         bool inexact,
-        bool fresh = false
+        bool fresh = false,
+        bool needsRepair = false
     )
     {
         // A queued trial needs no new run, only the decision.
         var isQueued = (inexact || fresh) && index is { } one && state.Trials[one].Phase == TrialPhase.Queued;
-        if (!isQueued && FindResumeRefusal(state, index) is { } refusal)
+        if (!isQueued && !needsRepair && FindResumeRefusal(state, index) is { } refusal)
         {
             return (null, refusal);
         }

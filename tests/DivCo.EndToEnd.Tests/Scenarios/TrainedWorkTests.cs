@@ -177,6 +177,24 @@ public sealed class TrainedWorkTests
         Assert.Equal(["step-000004-e1"], CheckpointFiles.Names(scenario, "s"));
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Resuming_a_finished_trial_repairs_its_last_checkpoint()
+    {
+        await using var scenario = new Scenario();
+        await scenario.Server("lab");
+        var sweep = await scenario.Submit(Specs.Tiny(steps: 8, workers: 1), "--id", "s");
+        var before = (await sweep.WaitForSuccess()).Status.Trials[0].Checkpoint;
+        (await scenario.Run("resume", "s/0")).MustSucceed();
+        Assert.Equal(1, (await sweep.WaitForSuccess()).Status.Trials[0].Runs);
+
+        File.AppendAllText(Path.Combine(before.Path, "weights.safetensors"), "x");
+        (await scenario.Run("resume", "s/0")).MustSucceed();
+        var after = (await sweep.WaitForSuccess()).Status.Trials[0].Checkpoint;
+        Assert.Equal(("step-000008-e2", before.WeightsSha256), (after.Name, after.WeightsSha256));
+        CheckpointFiles.MustVerify(after.Path);
+    }
+
     private static void AssertSameTrials(Sweep before, Sweep after) =>
         Assert.Equal(
             before.Status.Trials.Select(trial => (trial.Parameters, trial.State, trial.Checkpoint.Name, trial.Value)),
