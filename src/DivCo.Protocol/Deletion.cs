@@ -95,7 +95,7 @@ public static partial class Deletion
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png (\.tmp)?)?
                   | /checkpoints (
-                        /step-\d+-e\d+ (/(weights\.safetensors | optimizer\.safetensors | [0-9a-f]{64}\.pt2 | (manifest|trial|figures|samples)\.json (\.next)?))?
+                        /step-\d+-e\d+ (/(weights\.safetensors | optimizer\.safetensors | [0-9a-f]{64}\.pt2 | (manifest|trial|evaluation|samples)\.json (\.next)?))?
                       | /\.(writing|deleting)-.+
                     )?
                 )? )?

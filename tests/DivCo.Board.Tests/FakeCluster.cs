@@ -230,7 +230,7 @@ internal sealed class FakeCluster : IAsyncDisposable
                             Id = $"{sweep.Id}/{index}",
                             State = State.Queued,
                             Parameters = { request.Parameters },
-                            Proposed = "added by a user",
+                            SearchReason = "added by a user",
                         })
                 ));
         }

@@ -235,8 +235,8 @@ internal static class FakeSweep
                 State.Paused => Place(index),
                 _ => "",
             },
-            Proposed = "drawn at random",
-            Judged = state == State.Paused ? Place(index) : "",
+            SearchReason = "drawn at random",
+            StoppingReason = state == State.Paused ? Place(index) : "",
             Steps = Steps,
             Step = state switch
             {

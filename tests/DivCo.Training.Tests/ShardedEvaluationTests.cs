@@ -170,7 +170,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         Assert.Equal(folder.Written.Select(written => written.Name), folder.Checkpoints.ListNames());
 
         // A checkpoint that has metrics isn't evaluated again.
-        var figures = Path.Combine(folder.Written[^1].Path, "figures.json");
+        var figures = Path.Combine(folder.Written[^1].Path, "evaluation.json");
         File.SetLastWriteTimeUtc(figures, DateTime.UnixEpoch);
         Run(folder, replica, epoch: 3);
         Assert.Equal(DateTime.UnixEpoch, File.GetLastWriteTimeUtc(figures));

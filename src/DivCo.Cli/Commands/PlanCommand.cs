@@ -85,7 +85,7 @@ internal static class PlanCommand
                 new JsonObject
                 {
                     ["trials"] = plan.Trials,
-                    ["at_once"] = plan.AtOnce,
+                    ["at_once"] = plan.MaxConcurrent,
                     ["devices"] = plan.Devices,
                     ["share_of_steps"] = plan.Share,
                     ["wall_seconds"] = plan.Wall.TotalSeconds,
@@ -100,7 +100,7 @@ internal static class PlanCommand
         }
 
         terminal.Out.WriteLine(
-            $"{Display.Count(plan.Trials, "trial")}, {plan.AtOnce} at a time on {Display.Count(plan.Devices, "device")}"
+            $"{Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(plan.Devices, "device")}"
         );
         terminal.Out.WriteLine($"  wall time    {Display.Format(plan.Wall)}");
         terminal.Out.WriteLine(

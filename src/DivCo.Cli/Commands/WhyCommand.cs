@@ -39,8 +39,8 @@ internal static class WhyCommand
             var (what, text) in ((string, string)[])
                 [
                     ("parameters", Display.FormatParameters(trial)),
-                    ("chosen", trial.Proposed),
-                    ("judged", trial.Judged),
+                    ("chosen", trial.SearchReason),
+                    ("early stopping", trial.StoppingReason),
                     ("reused", DescribeReuse(trial)),
                     ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
                 ]

@@ -65,14 +65,14 @@ internal sealed record TrialCost(double StepSeconds, string Explanation)
 }
 
 /// <summary>Estimated cost of a sweep.</summary>
-/// <param name="AtOnce">Number of trials that train at the same time.</param>
+/// <param name="MaxConcurrent">Number of trials that train at the same time.</param>
 /// <param name="Devices">Number of devices that these trials use.</param>
 /// <param name="Share">Share of all planned steps that will probably be trained, from 0 to 1. Early stopping saves the rest.</param>
 /// <param name="Checkpoints">Number of checkpoints that are kept at the end.</param>
 /// <param name="Explanations">Sentences that explain the estimate.</param>
 internal sealed record SweepCost(
     int Trials,
-    int AtOnce,
+    int MaxConcurrent,
     int Devices,
     double Share,
     TimeSpan Wall,

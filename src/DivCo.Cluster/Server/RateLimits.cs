@@ -11,7 +11,7 @@ internal sealed class RateLimits : IDisposable
         PerSecond = 100;
 
     /// <summary>Maximum number of open calls and streams of a caller. Usually, a user has only a few.</summary>
-    private const int AtOnce = 64;
+    private const int MaxConcurrent = 64;
 
     private readonly PartitionedRateLimiter<string> _calls = PartitionedRateLimiter.Create<string, string>(caller =>
         RateLimitPartition.GetTokenBucketLimiter(caller, _ => new TokenBucketRateLimiterOptions
@@ -26,7 +26,7 @@ internal sealed class RateLimits : IDisposable
     private readonly PartitionedRateLimiter<string> _atOnce = PartitionedRateLimiter.Create<string, string>(caller =>
         RateLimitPartition.GetConcurrencyLimiter(caller, _ => new ConcurrencyLimiterOptions
         {
-            PermitLimit = AtOnce,
+            PermitLimit = MaxConcurrent,
             QueueLimit = 0,
         })
     );
@@ -46,7 +46,7 @@ internal sealed class RateLimits : IDisposable
         if (!lease.IsAcquired)
         {
             lease.Dispose();
-            throw Exhausted($"{caller} already has {AtOnce} open calls and streams; close one first");
+            throw Exhausted($"{caller} already has {MaxConcurrent} open calls and streams; close one first");
         }
 
         return lease;

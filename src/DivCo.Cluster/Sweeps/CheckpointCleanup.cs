@@ -38,7 +38,7 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
             GetFolder(trial)
                 .ListNames()
                 .Except(state.Trials[trial].Checkpoints.Select(entry => entry.Name))
-                .Where(name => !state.Doomed.Contains(new DroppedCheckpoint(trial, name)))
+                .Where(name => !state.CheckpointsToDelete.Contains(new DroppedCheckpoint(trial, name)))
                 .Select(name => Read(state, trial, name, verifies: true))
                 .OfType<CheckpointEntry>()
                 .ToList()
@@ -60,7 +60,7 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
     /// </summary>
     public async Task<CoordinatorState> Delete(CoordinatorState state)
     {
-        if (_deletion is null && state.Doomed.All(state.IsOrigin))
+        if (_deletion is null && state.CheckpointsToDelete.All(state.IsOrigin))
         {
             return state;
         }
@@ -73,13 +73,13 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
         }
 
         _deletion = null;
-        return state with { Doomed = [.. state.Doomed.Except(await deletion)] };
+        return state with { CheckpointsToDelete = [.. state.CheckpointsToDelete.Except(await deletion)] };
     }
 
     private List<DroppedCheckpoint> DeleteAll(CoordinatorState state)
     {
         List<DroppedCheckpoint> done = [];
-        foreach (var ofTrial in state.Doomed.Where(one => !state.IsOrigin(one)).GroupBy(one => one.Trial))
+        foreach (var ofTrial in state.CheckpointsToDelete.Where(one => !state.IsOrigin(one)).GroupBy(one => one.Trial))
         {
             var newest = state.Trials[ofTrial.Key].Checkpoints.LastOrDefault();
             var later = newest is null ? null : Read(state, ofTrial.Key, newest.Name, verifies: true);

@@ -148,7 +148,7 @@ internal sealed class CoordinatorGrain(
 
     public async Task<SweepChange> Add(AddTrialsRequest request)
     {
-        var added = State.Spec is null ? null : SweepExtension.AddTrials(State, request).State?.Wanted[^1];
+        var added = State.Spec is null ? null : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
         return added?.Origin is { } origin && await _removal.Check(State, origin) is { } refusal
             ? new SweepChange(null, refusal)
             : await Change(null, state => SweepExtension.AddTrials(state, request));
@@ -343,7 +343,7 @@ internal sealed class CoordinatorGrain(
 /// </summary>
 internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
 {
-    private const string Reminder = "drive";
+    private const string Reminder = "advance";
 
     /// <summary>Interval of the reminder. If a silo dies, its sweeps continue on another silo after this time at the latest.</summary>
     private static readonly TimeSpan _afterCrash = TimeSpan.FromSeconds(10);

@@ -42,7 +42,7 @@ public sealed record CoordinatorState
 
     /// <summary>Checkpoints that the sweep no longer keeps. Their folders still have to be deleted.</summary>
     [Id(6)]
-    public IReadOnlyList<DroppedCheckpoint> Doomed { get; init; } = [];
+    public IReadOnlyList<DroppedCheckpoint> CheckpointsToDelete { get; init; } = [];
 
     /// <summary>Trace context of the span in which the sweep was submitted or last resumed. Null if the sweep isn't traced.</summary>
     [Id(7)]
@@ -61,7 +61,7 @@ public sealed record CoordinatorState
 
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
     [Id(10)]
-    public IReadOnlyList<RequestedTrial> Wanted { get; init; } = [];
+    public IReadOnlyList<RequestedTrial> RequestedTrials { get; init; } = [];
 
     /// <summary>Version number of each stored page (1,000 trials). Used only to load the pages, see <see cref="SweepRecord"/>.</summary>
     [Id(8)]
@@ -83,11 +83,11 @@ public sealed record CoordinatorState
 
     /// <summary>When the sweep started or last resumed. Null if the sweep isn't running.</summary>
     [Id(242)]
-    public DateTimeOffset? RunsSince { get; init; }
+    public DateTimeOffset? RunningSince { get; init; }
 
-    /// <summary>Total running time of the sweep, without the period that began at <see cref="RunsSince"/>.</summary>
+    /// <summary>Total running time of the sweep, without the period that began at <see cref="RunningSince"/>.</summary>
     [Id(243)]
-    public TimeSpan Ran { get; init; }
+    public TimeSpan RunTime { get; init; }
 
     /// <summary>True to train every trial, even if it could reuse the results of an earlier one.</summary>
     [Id(320)]
@@ -126,9 +126,9 @@ public enum SweepPhase
 public sealed record TrialRecord
 {
     /// <summary>
-    /// Value of <see cref="JudgedAt"/> for trials that early stopping never halts, because a user resumed them or started them from a checkpoint.
+    /// Value of <see cref="LastCheckedStep"/> for trials that early stopping never halts, because a user resumed them or started them from a checkpoint.
     /// </summary>
-    internal const int NeverJudge = int.MaxValue;
+    internal const int NeverCheck = int.MaxValue;
 
     [Id(0)]
     public required int Index { get; init; }
@@ -189,7 +189,7 @@ public sealed record TrialRecord
 
     /// <summary>Why the search chose these parameters, as shown to users.</summary>
     [Id(30)]
-    public string Proposed { get; init; } = "";
+    public string SearchReason { get; init; } = "";
 
     /// <summary>
     /// Values of the metrics that the sweep optimizes, at each checkpoint of the trial,
@@ -200,11 +200,11 @@ public sealed record TrialRecord
 
     /// <summary>The stopping rule's reason for halting the trial or letting it continue, as shown to users.</summary>
     [Id(32)]
-    public string Judged { get; init; } = "";
+    public string StoppingReason { get; init; } = "";
 
-    /// <summary>Step of the last checkpoint that the stopping rule has evaluated. <see cref="NeverJudge"/> exempts the trial from the rule.</summary>
+    /// <summary>Step of the last checkpoint that the stopping rule has evaluated. <see cref="NeverCheck"/> exempts the trial from the rule.</summary>
     [Id(33)]
-    public int JudgedAt { get; init; }
+    public int LastCheckedStep { get; init; }
 
     /// <summary>Why the trial is halted before its last step.</summary>
     [Id(34)]
@@ -219,15 +219,15 @@ public sealed record TrialRecord
     /// and the search skips no grid point or random sample because of it.
     /// </summary>
     [Id(36)]
-    public bool IsOwn { get; init; }
+    public bool IsAddedByUser { get; init; }
 
     /// <summary>When the trial's current training period began. Null if the trial isn't training.</summary>
     [Id(240)]
-    public DateTimeOffset? TrainsSince { get; init; }
+    public DateTimeOffset? TrainingSince { get; init; }
 
-    /// <summary>Total training time of the trial, without the period that began at <see cref="TrainsSince"/>.</summary>
+    /// <summary>Total training time of the trial, without the period that began at <see cref="TrainingSince"/>.</summary>
     [Id(241)]
-    public TimeSpan Trained { get; init; }
+    public TimeSpan TrainingTime { get; init; }
 
     /// <summary>Another trial's checkpoint from which this trial started. Null if it started at step 0.</summary>
     [Id(242)]
@@ -259,12 +259,12 @@ internal static class SweepPhases
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>
-        state.Spec is null || (state.Phase.HasEnded() && state.Doomed.All(state.IsOrigin));
+        state.Spec is null || (state.Phase.HasEnded() && state.CheckpointsToDelete.All(state.IsOrigin));
 
     /// <summary>Returns true if this checkpoint can't be deleted yet, because another trial will start from it.</summary>
     public static bool IsOrigin(this CoordinatorState state, DroppedCheckpoint toDelete) =>
         state
-            .Wanted.Select(wanted => wanted.Origin)
+            .RequestedTrials.Select(wanted => wanted.Origin)
             .Concat(state.Live().Where(trial => trial.Checkpoints.Count == 0).Select(trial => trial.Origin))
             .Any(origin => origin?.Trial == toDelete.Trial && origin.Checkpoint == toDelete.Name);
 

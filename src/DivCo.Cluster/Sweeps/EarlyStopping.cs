@@ -99,7 +99,7 @@ internal static class EarlyStopping
     {
         var resumed = SweepPlan.Queue(trial, $"resumed: {verdict.Reason}") with
         {
-            Judged = verdict.Reason,
+            StoppingReason = verdict.Reason,
             Rung = verdict.Rung ?? trial.Rung,
         };
         return state with { Trials = TrialList.From(state.Trials).With([resumed]) };
@@ -116,15 +116,15 @@ internal static class EarlyStopping
                 {
                     Phase = TrialPhase.Stopped,
                     Halt = TrialHalt.Stop,
-                    Judged = verdict.Reason,
+                    StoppingReason = verdict.Reason,
                     Reason = verdict.Reason,
                 };
         }
 
         var updated = trial with
         {
-            JudgedAt = trial.Values[^1].Step,
-            Judged = verdict.Reason,
+            LastCheckedStep = trial.Values[^1].Step,
+            StoppingReason = verdict.Reason,
             Rung = verdict.Rung ?? trial.Rung,
         };
         return verdict.Action == TrialAction.Continue
@@ -144,7 +144,7 @@ internal static class EarlyStopping
         trial.Phase.IsLive()
         && !trial.Stop
         && trial.Values.Count > 0
-        && trial.Values[^1].Step > trial.JudgedAt
+        && trial.Values[^1].Step > trial.LastCheckedStep
         && trial.Repeats is null;
 }
 

@@ -45,24 +45,24 @@ internal sealed record SweepEvent
     public bool? Ended { get; init; }
 
     /// <summary>When the sweep started or last resumed. Absent in the line that ends the sweep.</summary>
-    public DateTimeOffset? RunsSince { get; init; }
+    public DateTimeOffset? RunningSince { get; init; }
 
-    /// <summary>Total running time of the sweep, without the period that began at <see cref="RunsSince"/>.</summary>
-    public TimeSpan? Ran { get; init; }
+    /// <summary>Total running time of the sweep, without the period that began at <see cref="RunningSince"/>.</summary>
+    public TimeSpan? RunTime { get; init; }
 
     /// <summary>Why the sweep has to stop. Empty if it continues.</summary>
     public string? StopReason { get; init; }
 
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
-    public IReadOnlyList<RequestedTrial>? Wanted { get; init; }
+    public IReadOnlyList<RequestedTrial>? RequestedTrials { get; init; }
 
     public Struct? Parameters { get; init; }
 
-    public string? Proposed { get; init; }
+    public string? SearchReason { get; init; }
 
     public int? Repeats { get; init; }
 
-    public bool? IsOwn { get; init; }
+    public bool? IsAddedByUser { get; init; }
 
     public TrialOrigin? Origin { get; init; }
 
@@ -94,18 +94,18 @@ internal sealed record SweepEvent
     public DateTimeOffset? EndedAt { get; init; }
 
     /// <summary>When the trial began to train. It trains until a later line changes its phase.</summary>
-    public DateTimeOffset? TrainsSince { get; init; }
+    public DateTimeOffset? TrainingSince { get; init; }
 
-    /// <summary>Total training time of the trial, without the period that began at <see cref="TrainsSince"/>.</summary>
-    public TimeSpan? Trained { get; init; }
+    /// <summary>Total training time of the trial, without the period that began at <see cref="TrainingSince"/>.</summary>
+    public TimeSpan? TrainingTime { get; init; }
 
     public bool? Stop { get; init; }
 
     public TrialHalt? Halt { get; init; }
 
-    public string? Judged { get; init; }
+    public string? StoppingReason { get; init; }
 
-    public int? JudgedAt { get; init; }
+    public int? LastCheckedStep { get; init; }
 
     /// <summary>The last rung at which the stopping rule has evaluated the trial. A rung is a step at which trials are compared.</summary>
     public int? Rung { get; init; }
@@ -127,10 +127,11 @@ internal sealed record SweepEvent
             Kind = kind,
             Spec = ReferenceEquals(before.Spec, after.Spec) ? null : after.Spec,
             Ended = IfChanged(before.Phase.HasEnded(), after.Phase.HasEnded()),
-            RunsSince = before.RunsSince == after.RunsSince ? null : after.RunsSince,
-            Ran = IfChanged(before.Ran, after.Ran),
+            RunningSince = before.RunningSince == after.RunningSince ? null : after.RunningSince,
+            RunTime = IfChanged(before.RunTime, after.RunTime),
             StopReason = before.StopReason == after.StopReason ? null : after.StopReason ?? "",
-            Wanted = before.Wanted.Count == after.Wanted.Count ? null : after.Wanted,
+            RequestedTrials =
+                before.RequestedTrials.Count == after.RequestedTrials.Count ? null : after.RequestedTrials,
         };
         if (ofSweep != new SweepEvent { Kind = kind })
         {
@@ -159,13 +160,13 @@ internal sealed record SweepEvent
                         ? SweepPhase.Succeeded
                         : SweepPhase.Running
                     : state.Phase,
-                RunsSince = RunsSince ?? (Ended == true ? null : state.RunsSince),
-                Ran = Ran ?? state.Ran,
+                RunningSince = RunningSince ?? (Ended == true ? null : state.RunningSince),
+                RunTime = RunTime ?? state.RunTime,
                 StopReason =
                     StopReason is null ? state.StopReason
                     : StopReason.Length > 0 ? StopReason
                     : null,
-                Wanted = Wanted ?? state.Wanted,
+                RequestedTrials = RequestedTrials ?? state.RequestedTrials,
             };
         }
 
@@ -177,9 +178,9 @@ internal sealed record SweepEvent
         var trial = old with
         {
             Parameters = Parameters ?? old.Parameters,
-            Proposed = Proposed ?? old.Proposed,
+            SearchReason = SearchReason ?? old.SearchReason,
             Repeats = Repeats ?? old.Repeats,
-            IsOwn = IsOwn ?? old.IsOwn,
+            IsAddedByUser = IsAddedByUser ?? old.IsAddedByUser,
             Origin = Origin ?? old.Origin,
             Run = Run ?? old.Run,
             Phase = Phase ?? old.Phase,
@@ -198,12 +199,12 @@ internal sealed record SweepEvent
                 : old.Collapse,
             StartedAt = StartedAt ?? old.StartedAt,
             EndedAt = EndedAt ?? old.EndedAt,
-            TrainsSince = TrainsSince ?? (Phase is null ? old.TrainsSince : null),
-            Trained = Trained ?? old.Trained,
+            TrainingSince = TrainingSince ?? (Phase is null ? old.TrainingSince : null),
+            TrainingTime = TrainingTime ?? old.TrainingTime,
             Stop = Stop ?? old.Stop,
             Halt = Halt ?? old.Halt,
-            Judged = Judged ?? old.Judged,
-            JudgedAt = JudgedAt ?? old.JudgedAt,
+            StoppingReason = StoppingReason ?? old.StoppingReason,
+            LastCheckedStep = LastCheckedStep ?? old.LastCheckedStep,
             Rung = Rung ?? old.Rung,
             Retries = Retries ?? old.Retries,
         };
@@ -231,9 +232,9 @@ internal sealed record SweepEvent
             Kind = kind,
             Trial = after.Index,
             Parameters = before is null ? after.Parameters : null,
-            Proposed = old.Proposed == after.Proposed ? null : after.Proposed,
+            SearchReason = old.SearchReason == after.SearchReason ? null : after.SearchReason,
             Repeats = old.Repeats == after.Repeats ? null : after.Repeats,
-            IsOwn = IfChanged(old.IsOwn, after.IsOwn),
+            IsAddedByUser = IfChanged(old.IsAddedByUser, after.IsAddedByUser),
             Origin = old.Origin == after.Origin ? null : after.Origin,
             Run = IfChanged(old.Run, after.Run),
             Phase = IfChanged(old.Phase, after.Phase),
@@ -248,12 +249,12 @@ internal sealed record SweepEvent
             FirstEpoch = firstEpoch,
             StartedAt = old.StartedAt == after.StartedAt ? null : after.StartedAt,
             EndedAt = old.EndedAt == after.EndedAt ? null : after.EndedAt,
-            TrainsSince = old.TrainsSince == after.TrainsSince ? null : after.TrainsSince,
-            Trained = IfChanged(old.Trained, after.Trained),
+            TrainingSince = old.TrainingSince == after.TrainingSince ? null : after.TrainingSince,
+            TrainingTime = IfChanged(old.TrainingTime, after.TrainingTime),
             Stop = IfChanged(old.Stop, after.Stop),
             Halt = IfChanged(old.Halt, after.Halt),
-            Judged = old.Judged == after.Judged ? null : after.Judged,
-            JudgedAt = IfChanged(old.JudgedAt, after.JudgedAt),
+            StoppingReason = old.StoppingReason == after.StoppingReason ? null : after.StoppingReason,
+            LastCheckedStep = IfChanged(old.LastCheckedStep, after.LastCheckedStep),
             Rung = IfChanged(old.Rung, after.Rung),
             Retries = IfChanged(old.Retries, after.Retries),
         };

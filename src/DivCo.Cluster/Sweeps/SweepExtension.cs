@@ -60,11 +60,11 @@ internal static class SweepExtension
             );
         }
 
-        if (spec.Limits.MaxTrials < state.Trials.Count(trial => !trial.IsOwn))
+        if (spec.Limits.MaxTrials < state.Trials.Count(trial => !trial.IsAddedByUser))
         {
             yield return new(
                 "limits.max_trials",
-                $"{spec.Limits.MaxTrials} is less than the {state.Trials.Count(trial => !trial.IsOwn)} trials that the sweep already has"
+                $"{spec.Limits.MaxTrials} is less than the {state.Trials.Count(trial => !trial.IsAddedByUser)} trials that the sweep already has"
             );
         }
     }
@@ -114,7 +114,7 @@ internal static class SweepExtension
         }
 
         var space = SweepSpace.Create(grid);
-        return state.Trials.Count(trial => !trial.IsOwn && space.Locate(trial.Parameters.Fields) is null);
+        return state.Trials.Count(trial => !trial.IsAddedByUser && space.Locate(trial.Parameters.Fields) is null);
     }
 
     private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>
@@ -126,7 +126,8 @@ internal static class SweepExtension
         violations.ToList() is { Count: > 0 } found ? string.Join("; ", found) : null;
 
     private static string? CheckTrialLimit(CoordinatorState state, SweepSpec spec, int more) =>
-        spec.Limits.MaxTrials + state.Trials.Count(trial => trial.IsOwn) + state.Wanted.Count + more is var all
+        spec.Limits.MaxTrials + state.Trials.Count(trial => trial.IsAddedByUser) + state.RequestedTrials.Count + more
+            is var all
         && all > SweepLimits.MaxTrials
             ? $"the sweep would have {all} trials, but at most {SweepLimits.MaxTrials} are allowed; ask for fewer"
             : null;
@@ -225,13 +226,22 @@ internal static class SweepExtension
                 if (number > 0)
                 {
                     one.Fields["seed"] = Value.ForNumber(
-                        DeriveSeed(state.Spec!.Seed + (ulong)(state.Trials.Count + state.Wanted.Count), number)
+                        DeriveSeed(state.Spec!.Seed + (ulong)(state.Trials.Count + state.RequestedTrials.Count), number)
                     );
                 }
 
                 return new RequestedTrial(one, origin);
             });
-        return (SweepPlan.Reopen(state with { Wanted = [.. state.Wanted, .. wanted] }, "a user added a trial"), null);
+        return (
+            SweepPlan.Reopen(
+                state with
+                {
+                    RequestedTrials = [.. state.RequestedTrials, .. wanted],
+                },
+                "a user added a trial"
+            ),
+            null
+        );
     }
 
     /// <summary>Returns the checkpoint that a new trial will start from, or the reason for refusing it.</summary>

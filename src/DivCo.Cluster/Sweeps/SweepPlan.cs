@@ -16,7 +16,7 @@ internal static class SweepPlan
             Spec = spec,
             SubmittedAt = now,
             DecidedAt = now,
-            RunsSince = now,
+            RunningSince = now,
             Reason = "submitted",
             Trace = trace,
         };
@@ -42,7 +42,7 @@ internal static class SweepPlan
             return state;
         }
 
-        var (known, toDelete) = (TrialList.From(state.Trials), state.Doomed.ToList());
+        var (known, toDelete) = (TrialList.From(state.Trials), state.CheckpointsToDelete.ToList());
         var trials = reports
             .Keys.Select(index => known[index])
             .Select(trial =>
@@ -77,7 +77,7 @@ internal static class SweepPlan
                             : report.Phase,
                     Reason =
                         report.Phase == TrialPhase.Stopped && trial.Halt != TrialHalt.None
-                            ? trial.Judged
+                            ? trial.StoppingReason
                             : report.Reason,
                     Resolved = resolved,
                     Values = MergeValues(state.Spec!, trial.Values, report.Proposals),
@@ -97,7 +97,7 @@ internal static class SweepPlan
                 };
             })
             .ToList();
-        return state with { Trials = known.With(trials), Doomed = [.. toDelete.Distinct()] };
+        return state with { Trials = known.With(trials), CheckpointsToDelete = [.. toDelete.Distinct()] };
     }
 
     /// <summary>Forgets the results of a trial that a user has started over.</summary>
@@ -110,7 +110,7 @@ internal static class SweepPlan
             Values = [],
             Collapse = new(),
             Report = trial.Report with { Reused = null },
-            JudgedAt = trial.JudgedAt == TrialRecord.NeverJudge ? trial.JudgedAt : 0,
+            LastCheckedStep = trial.LastCheckedStep == TrialRecord.NeverCheck ? trial.LastCheckedStep : 0,
             Rung = 0,
         };
 
@@ -140,7 +140,7 @@ internal static class SweepPlan
             Trials = TrialList
                 .From(state.Trials)
                 .With([trial with { Checkpoints = ledger, Values = MergeValues(state.Spec!, trial.Values, ledger) }]),
-            Doomed = [.. state.Doomed.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name)))],
+            CheckpointsToDelete = [.. state.CheckpointsToDelete.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name)))],
         };
     }
 
@@ -161,7 +161,7 @@ internal static class SweepPlan
             MayStartOver = trial.MayStartOver,
             Inexact = state.Inexact,
             Origin = trial.Origin,
-            AtOnce = state.Spec.Limits.MaxConcurrent,
+            MaxConcurrent = state.Spec.Limits.MaxConcurrent,
             // Population-based training compares trials while they train, and starts them from
             // each other's checkpoints. So its trials can't reuse results of earlier trials.
             Fresh = state.Fresh || SearchMethods.Get(state.Spec.Method).Replaces,
@@ -232,7 +232,7 @@ internal static class SweepPlan
     {
         var trials = TrialList.From(state.Trials);
         var drawn =
-            state.Wanted.Count > 0 || trials.Count - trials.OwnCount < total ? TrialSearch.DrawNext(state) : null;
+            state.RequestedTrials.Count > 0 || trials.Count - trials.AddedByUserCount < total ? TrialSearch.DrawNext(state) : null;
         if ((found is null ? drawn : TrialAdoption.Adopt(state, found, drawn)) is not { } trial)
         {
             return null;
@@ -241,7 +241,7 @@ internal static class SweepPlan
         return state with
         {
             Trials = trials.With([trial with { Resolved = Resolve(state.Spec!, trial) }]),
-            Wanted = ReferenceEquals(trial, drawn) ? [.. state.Wanted.Skip(1)] : state.Wanted,
+            RequestedTrials = ReferenceEquals(trial, drawn) ? [.. state.RequestedTrials.Skip(1)] : state.RequestedTrials,
         };
     }
 
@@ -276,9 +276,9 @@ internal static class SweepPlan
         || before.Reason != after.Reason
         || before.StopReason != after.StopReason
         || !ReferenceEquals(before.Spec, after.Spec)
-        || before.Wanted.Count != after.Wanted.Count
+        || before.RequestedTrials.Count != after.RequestedTrials.Count
         || before.Inexact != after.Inexact
-        || !before.Doomed.SequenceEqual(after.Doomed)
+        || !before.CheckpointsToDelete.SequenceEqual(after.CheckpointsToDelete)
         || before.Trials.Count != after.Trials.Count
         || FindChangedTrials(before, after).Any();
 
@@ -399,14 +399,14 @@ internal static class SweepPlan
         return state with
         {
             Phase = SweepPhase.Running,
-            RunsSince = state.RunsSince ?? state.DecidedAt,
+            RunningSince = state.RunningSince ?? state.DecidedAt,
             Reason = "resumed",
             StopReason = index is null ? null : state.StopReason,
             // If a user resumes a single trial, the stopping rule never halts it again.
             Trials =
             [
                 .. state.Trials.Select(trial =>
-                    trial.Index == index ? Queue(trial, "resumed") with { JudgedAt = TrialRecord.NeverJudge }
+                    trial.Index == index ? Queue(trial, "resumed") with { LastCheckedStep = TrialRecord.NeverCheck }
                     : index is not null || trial.HasDiverged ? trial
                     : trial.Phase is not (TrialPhase.Stopped or TrialPhase.Failed) ? trial
                     // Resuming the sweep doesn't resume trials that the stopping rule paused: the rule decides when they continue.
@@ -425,7 +425,7 @@ internal static class SweepPlan
         return state with
         {
             Phase = SweepPhase.Running,
-            RunsSince = state.RunsSince ?? state.DecidedAt,
+            RunningSince = state.RunningSince ?? state.DecidedAt,
             Reason = reason,
             StopReason = null,
             Trials =
@@ -483,7 +483,7 @@ internal static class SweepPlan
         || before.Phase != after.Phase
         || before.Reason != after.Reason
         || before.Report.Epoch != after.Report.Epoch
-        || before.JudgedAt != after.JudgedAt
+        || before.LastCheckedStep != after.LastCheckedStep
         || before.Halt != after.Halt
         || before.Collapse != after.Collapse
         || before.MayStartOver != after.MayStartOver
@@ -524,8 +524,8 @@ internal static class SweepPlan
     {
         state = state with
         {
-            RunsSince = null,
-            Ran = TimeLimits.TotalRunTime(state),
+            RunningSince = null,
+            RunTime = TimeLimits.TotalRunTime(state),
             Trials =
             [
                 .. state.Trials.Select(trial =>

@@ -159,8 +159,8 @@ internal static class SweepView
             HasProblem = trial.Report.HasProblem && !trial.Phase.HasEnded(),
             NeedsDecision = state.NeedsDecision(trial),
             Revision = (ulong)live.RevisionOf(trial.Index),
-            Proposed = trial.Proposed,
-            Judged = trial.Judged,
+            SearchReason = trial.SearchReason,
+            StoppingReason = trial.StoppingReason,
             Remark = trial.Report.Remark ?? "",
             Reused = trial.Report.Reused is { } reused
                 ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }

@@ -9,21 +9,27 @@ namespace DivCo.Cluster.Sweeps;
 /// </summary>
 internal static class TimeLimits
 {
-    public static TimeSpan TotalRunTime(CoordinatorState state) => state.Ran + Since(state.RunsSince, state.DecidedAt);
+    public static TimeSpan TotalRunTime(CoordinatorState state) =>
+        state.RunTime + Since(state.RunningSince, state.DecidedAt);
 
     public static bool IsOver(CoordinatorState state) =>
         state.Spec!.Limits.HasMaxHours && TotalRunTime(state).TotalHours >= state.Spec.Limits.MaxHours;
 
     public static bool IsOver(CoordinatorState state, TrialRecord trial) =>
         state.Spec!.Limits.HasMaxTrialHours
-        && (trial.Trained + Since(trial.TrainsSince, state.DecidedAt)).TotalHours >= state.Spec.Limits.MaxTrialHours;
+        && (trial.TrainingTime + Since(trial.TrainingSince, state.DecidedAt)).TotalHours
+            >= state.Spec.Limits.MaxTrialHours;
 
     /// <summary>Updates a trial's total training time when the trial starts or stops training.</summary>
     public static TrialRecord CountTrainingTime(TrialRecord trial, TrialPhase phase, DateTimeOffset now) =>
-        (phase == TrialPhase.Running, trial.TrainsSince) switch
+        (phase == TrialPhase.Running, trial.TrainingSince) switch
         {
-            (true, null) => trial with { TrainsSince = now },
-            (false, { } since) => trial with { TrainsSince = null, Trained = trial.Trained + Since(since, now) },
+            (true, null) => trial with { TrainingSince = now },
+            (false, { } since) => trial with
+            {
+                TrainingSince = null,
+                TrainingTime = trial.TrainingTime + Since(since, now),
+            },
             _ => trial,
         };
 
@@ -63,7 +69,7 @@ internal static class TimeLimits
                             {
                                 Stop = true,
                                 Halt = TrialHalt.Time,
-                                Judged = reason,
+                                StoppingReason = reason,
                             }
                             : trial
                     ),

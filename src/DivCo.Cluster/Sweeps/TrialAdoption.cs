@@ -34,7 +34,7 @@ internal static class TrialAdoption
         return trial with
         {
             Parameters = Select(found, spec.Parameters.Keys.Union(own)),
-            IsOwn = state.Trials.Count - TrialList.From(state.Trials).OwnCount >= spec.Limits.MaxTrials,
+            IsAddedByUser = state.Trials.Count - TrialList.From(state.Trials).AddedByUserCount >= spec.Limits.MaxTrials,
         };
     }
 

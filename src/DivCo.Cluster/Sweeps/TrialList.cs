@@ -19,7 +19,7 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
     public int Count { get; }
 
     /// <summary>Number of trials that users added.</summary>
-    public int OwnCount => _chunks.Sum(chunk => chunk.Own);
+    public int AddedByUserCount => _chunks.Sum(chunk => chunk.Own);
 
     /// <summary>Trials that are training, or will train as soon as they have devices.</summary>
     public IEnumerable<TrialRecord> Live => _chunks.SelectMany(chunk => chunk.Live);
@@ -83,7 +83,7 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
             (Trials, Live, Own) = (
                 trials,
                 [.. trials.Where(trial => trial.Phase.IsLive())],
-                trials.Count(trial => trial.IsOwn)
+                trials.Count(trial => trial.IsAddedByUser)
             );
             foreach (var trial in trials)
             {

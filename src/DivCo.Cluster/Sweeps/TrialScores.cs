@@ -85,7 +85,7 @@ internal static class TrialScores
     /// <summary>
     /// Returns true if a user continued this trial from another trial's checkpoint. Its curve can't be compared with those of other trials.
     /// </summary>
-    private static bool IsLonger(TrialRecord trial) => trial.Origin is not null && trial.IsOwn;
+    private static bool IsLonger(TrialRecord trial) => trial.Origin is not null && trial.IsAddedByUser;
 
     /// <summary>Returns the curves by which stopping rules compare trials.</summary>
     public static Curves BuildCurves(CoordinatorState state)
@@ -93,7 +93,7 @@ internal static class TrialScores
         var scoreOf = CreateScorer(state);
         return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]) with
         {
-            Left = state.Spec!.Limits.MaxTrials - state.Trials.Count(trial => !trial.IsOwn),
+            Left = state.Spec!.Limits.MaxTrials - state.Trials.Count(trial => !trial.IsAddedByUser),
         };
 
         Curve CreateCurve(TrialRecord trial)
@@ -109,7 +109,7 @@ internal static class TrialScores
                 IsLost = competes && (trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null),
                 IsEnded = trial.Phase.HasEnded() || (trial.Stop && trial.Halt != TrialHalt.Pause),
                 IsPaused = trial.Phase == TrialPhase.Paused,
-                IsManual = trial.IsOwn || trial.JudgedAt == TrialRecord.NeverJudge,
+                IsManual = trial.IsAddedByUser || trial.LastCheckedStep == TrialRecord.NeverCheck,
                 Rung = trial.Rung,
             };
         }

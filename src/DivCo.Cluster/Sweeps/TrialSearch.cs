@@ -30,7 +30,7 @@ internal static class TrialSearch
         var repeats = state.Spec.Confirm is { } confirm
             ? Math.Max(0, (confirm.Top * confirm.Seeds) - state.Trials.Count(trial => trial.Repeats is not null))
             : 0;
-        return Math.Min(limits.MaxTrials, state.Trials.Count - CountOwn(state.Trials) + left + repeats);
+        return Math.Min(limits.MaxTrials, state.Trials.Count - CountAddedByUser(state.Trials) + left + repeats);
     }
 
     /// <summary>
@@ -57,15 +57,15 @@ internal static class TrialSearch
     public static TrialRecord? DrawNext(CoordinatorState state)
     {
         var (spec, index) = (state.Spec!, state.Trials.Count);
-        if (state.Wanted.Count > 0)
+        if (state.RequestedTrials.Count > 0)
         {
-            return DrawWanted(state);
+            return DrawRequested(state);
         }
 
         if (
             spec.Confirm is { } confirm
             && (
-                index - CountOwn(state.Trials) >= MaxTrials(state) - (confirm.Top * confirm.Seeds)
+                index - CountAddedByUser(state.Trials) >= MaxTrials(state) - (confirm.Top * confirm.Seeds)
                 || TriedCombinations.Find(state)?.AreExhausted == true
             )
         )
@@ -75,7 +75,7 @@ internal static class TrialSearch
 
         if (
             SearchMethods.Get(spec.Method).Replaces
-            && index - CountOwn(state.Trials) >= spec.Limits.MaxConcurrent
+            && index - CountAddedByUser(state.Trials) >= spec.Limits.MaxConcurrent
             && (!HasFreeSlot(state) || GetPopulation(state, GetPointCache(spec)).Count == 0)
         )
         {
@@ -106,7 +106,7 @@ internal static class TrialSearch
             return trial;
         }
 
-        var draws = new Draws(spec.Seed, index - CountOwn(state.Trials), "another combination");
+        var draws = new Draws(spec.Seed, index - CountAddedByUser(state.Trials), "another combination");
         return tried.DrawUntried(draws) is { } other
             ? CreateTrial(index, other, "drawn at random from the untried combinations")
             : null;
@@ -127,9 +127,9 @@ internal static class TrialSearch
     /// Creates a trial that a user added. Parameters that the user didn't set are copied from
     /// the trial that the new one continues. If it starts at step 0, the search chooses them.
     /// </summary>
-    private static TrialRecord DrawWanted(CoordinatorState state)
+    private static TrialRecord DrawRequested(CoordinatorState state)
     {
-        var (given, origin) = state.Wanted[0];
+        var (given, origin) = state.RequestedTrials[0];
         if (origin is not null)
         {
             var successor = CreateTrial(
@@ -137,7 +137,7 @@ internal static class TrialSearch
                 With(state.Trials[origin.Trial].Parameters, given),
                 $"added by a user; continues from trial {origin.Trial} at step {origin.Step}"
             );
-            return successor with { IsOwn = true, Origin = origin, JudgedAt = TrialRecord.NeverJudge };
+            return successor with { IsAddedByUser = true, Origin = origin, LastCheckedStep = TrialRecord.NeverCheck };
         }
 
         var trial = Propose(state, state.Trials.Count);
@@ -146,8 +146,9 @@ internal static class TrialSearch
         return trial with
         {
             Parameters = drawn,
-            IsOwn = true,
-            Proposed = $"added by a user{(rest ? $"; the search chose the other parameters: {trial.Proposed}" : "")}",
+            IsAddedByUser = true,
+            SearchReason =
+                $"added by a user{(rest ? $"; the search chose the other parameters: {trial.SearchReason}" : "")}",
         };
     }
 
@@ -156,7 +157,7 @@ internal static class TrialSearch
     {
         // Don't count trials that users added. Otherwise, the search would skip grid points or random samples.
         var (spec, index) = (state.Spec!, state.Trials.Count);
-        var place = index - CountOwn(state.Trials);
+        var place = index - CountAddedByUser(state.Trials);
         var (method, pointCache) = (SearchMethods.Get(spec.Method), GetPointCache(spec));
         var draws = new Draws(spec.Seed, place, "search");
         var results =
@@ -212,7 +213,7 @@ internal static class TrialSearch
 
     /// <summary>Returns true if population-based training has lost a trial, and no other trial has replaced it yet.</summary>
     private static bool HasFreeSlot(CoordinatorState state) =>
-        state.Trials.Count(HasLeft) > state.Trials.Count(trial => trial.Origin is not null && !trial.IsOwn);
+        state.Trials.Count(HasLeft) > state.Trials.Count(trial => trial.Origin is not null && !trial.IsAddedByUser);
 
     /// <summary>
     /// Returns true if population-based training has to replace a trial, because the trial ended before
@@ -221,7 +222,7 @@ internal static class TrialSearch
     private static bool HasLeft(TrialRecord trial) =>
         trial.Halt == TrialHalt.Stop
             ? trial.Phase != TrialPhase.Succeeded
-            : !trial.IsOwn
+            : !trial.IsAddedByUser
                 && (
                     trial.Phase == TrialPhase.Failed || trial is { Phase: TrialPhase.Stopped, Collapse.Found: not null }
                 );
@@ -263,7 +264,7 @@ internal static class TrialSearch
     }
 
     /// <summary>Counts the trials that users added.</summary>
-    private static int CountOwn(IReadOnlyList<TrialRecord> trials) => TrialList.From(trials).OwnCount;
+    private static int CountAddedByUser(IReadOnlyList<TrialRecord> trials) => TrialList.From(trials).AddedByUserCount;
 
     public static TrialRecord CreateTrial(int index, Struct drawn, string proposed) =>
         new()
@@ -271,7 +272,7 @@ internal static class TrialSearch
             Index = index,
             Parameters = drawn,
             Reason = "created",
-            Proposed = proposed,
+            SearchReason = proposed,
         };
 
     private sealed record PointCache(SearchSpace Space)

@@ -136,7 +136,7 @@ internal sealed class TriedCombinations
         private bool CountsAsTried(TrialRecord trial) =>
             trial.Repeats is null
             && trial.Origin is null
-            && (!trial.IsOwn || trial.Parameters.Fields.Count == Space.Dimensions.Count)
+            && (!trial.IsAddedByUser || trial.Parameters.Fields.Count == Space.Dimensions.Count)
             && trial.Parameters.Fields.Keys.All(path => Space.Dimensions.Any(dimension => dimension.Path == path));
     }
 }

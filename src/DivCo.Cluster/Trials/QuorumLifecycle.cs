@@ -265,7 +265,7 @@ internal static class QuorumLifecycle
             };
 
     private static Prepare Start(QuorumState state) =>
-        new(state.Members[0], state.Epoch, state.Members, 0, state.Source!) { Goes = true };
+        new(state.Members[0], state.Epoch, state.Members, 0, state.Source!) { StartsWithoutGo = true };
 
     private static ReceivedReport? FindNewestReport(QuorumView view) =>
         view.Leased.Select(view.FindReport).OfType<ReceivedReport>().MaxBy(received => received.Report.Promised);

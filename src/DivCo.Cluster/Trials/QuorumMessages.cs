@@ -56,7 +56,7 @@ public sealed record Prepare(
     /// True if this worker is the quorum's only member. It then trains as soon as it has the state, without waiting for <see cref="Trials.Go"/>.
     /// </summary>
     [Id(230)]
-    public bool Goes { get; init; }
+    public bool StartsWithoutGo { get; init; }
 }
 
 /// <summary>Command to train. The trial sends it when all members have the same state.</summary>

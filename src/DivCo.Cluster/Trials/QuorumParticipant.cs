@@ -100,7 +100,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
             (_, QuorumExit.Failed) => QuorumMemberPhase.Failed,
             (_, QuorumExit.Refused) => QuorumMemberPhase.Refused,
-            (QuorumMemberPhase.Syncing, QuorumExit.Received) => Assignment!.Goes
+            (QuorumMemberPhase.Syncing, QuorumExit.Received) => Assignment!.StartsWithoutGo
                 ? QuorumMemberPhase.Running
                 : QuorumMemberPhase.Ready,
             (QuorumMemberPhase.Running, QuorumExit.Completed) => QuorumMemberPhase.Completed,
@@ -172,7 +172,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             return new(syncing, source.Member is null ? QuorumAction.Load : QuorumAction.Receive);
         }
 
-        if (prepare.Goes)
+        if (prepare.StartsWithoutGo)
         {
             var running = next with { Phase = QuorumMemberPhase.Running, Reason = $"trains from {source.Commit}" };
             return new(running, QuorumAction.Train);

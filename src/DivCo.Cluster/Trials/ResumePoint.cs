@@ -123,7 +123,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         new(trialId, state.Order!.Size.Min, state.Order.Resources.Priority)
         {
             Max = state.Order.Size.Max,
-            MaxConcurrent = state.Order.AtOnce,
+            MaxConcurrent = state.Order.MaxConcurrent,
             WasInterrupted = state.WasInterrupted,
             IsExclusive = state.Crashes.IsLastTry,
             HardwareClass = HardwareClass,

@@ -75,7 +75,7 @@ internal static class TrialLifecycle
             && firstEpoch == state.FirstEpoch
             && order.Resources.Priority == state.Order.Resources.Priority
             && (state.Phase != TrialPhase.Queued || order.Resources.Equals(state.Order.Resources))
-            && order.AtOnce == state.Order.AtOnce
+            && order.MaxConcurrent == state.Order.MaxConcurrent
             && order
                 .Checkpoints.Select(checkpoint => checkpoint.Name)
                 .SequenceEqual(state.Order.Checkpoints.Select(checkpoint => checkpoint.Name))

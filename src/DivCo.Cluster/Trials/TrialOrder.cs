@@ -40,7 +40,7 @@ public sealed record TrialOrder(
 
     /// <summary>Maximum number of the sweep's trials that train at the same time.</summary>
     [Id(230)]
-    public int AtOnce { get; init; } = int.MaxValue;
+    public int MaxConcurrent { get; init; } = int.MaxValue;
 
     /// <summary>Another trial's checkpoint from which this trial starts. Null if it starts at step 0.</summary>
     [Id(240)]

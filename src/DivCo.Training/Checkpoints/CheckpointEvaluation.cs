@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 namespace DivCo.Training.Checkpoints;
 
 /// <summary>
-/// Results of an evaluation, stored as <c>figures.json</c> in the checkpoint's folder. The evaluation runs after the checkpoint is saved,
+/// Results of an evaluation, stored as <c>evaluation.json</c> in the checkpoint's folder. The evaluation runs after the checkpoint is saved,
 /// so this file may appear minutes after the manifest, or never. The metrics of the checkpoint's sample images are in
 /// <c>samples.json</c>, which has the same format.
 /// </summary>
@@ -20,7 +20,7 @@ public sealed record CheckpointEvaluation(
 )
 {
     /// <summary>Name of the file in the checkpoint's folder.</summary>
-    public const string FileName = "figures.json";
+    public const string FileName = "evaluation.json";
 
     /// <summary>Name of the file with the metrics of the sample images.</summary>
     public const string SamplesFileName = "samples.json";

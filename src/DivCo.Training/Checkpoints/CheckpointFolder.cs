@@ -6,7 +6,7 @@ namespace DivCo.Training.Checkpoints;
 /// <summary>
 /// The checkpoints of one trial. Each is a folder such as <c>ROOT/step-000200-e8/</c>, for step 200 and quorum epoch 8. The epoch increases whenever
 /// the trial's workers change. The folder has weights.safetensors, optimizer.safetensors, trial.json and manifest.json, which never change. Its
-/// metrics follow in samples.json and figures.json. A new checkpoint is written to a temporary folder, with the manifest as the last file. After
+/// metrics follow in samples.json and evaluation.json. A new checkpoint is written to a temporary folder, with the manifest as the last file. After
 /// everything is flushed to disk, the folder gets its final name. So a checkpoint is either complete or absent, even if the process is killed.
 /// </summary>
 /// <param name="root">Folder of the checkpoints, created with the first one.</param>

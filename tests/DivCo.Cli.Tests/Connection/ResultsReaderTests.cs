@@ -81,7 +81,7 @@ public sealed class ResultsReaderTests : IDisposable
     [Fact]
     public async Task A_damaged_evaluation_does_not_hide_its_checkpoint()
     {
-        Write("trials/0/checkpoints/step-000020-e1/figures.json", "{\"metrics\":");
+        Write("trials/0/checkpoints/step-000020-e1/evaluation.json", "{\"metrics\":");
         Assert.Contains(
             "step-000020-e1",
             (await Call("checkpoints", "list", "photos-1/0")).Out,

@@ -17,7 +17,7 @@ public sealed class SweepCostTests
         var cost = SweepCost.Estimate(Spec(10, concurrent: 8, workers: 2), devices: 7, _cost);
         Assert.Equal(
             (10, 3, 6, 1.0, 400.0),
-            (cost.Trials, cost.AtOnce, cost.Devices, cost.Share, cost.Wall.TotalSeconds)
+            (cost.Trials, cost.MaxConcurrent, cost.Devices, cost.Share, cost.Wall.TotalSeconds)
         );
         Assert.Equal(10 * 100 * 2 / 3600.0, cost.DeviceTime.TotalHours, 1e-9);
         Assert.Mentions(Assert.Single(cost.Explanations), "step", "2 s");

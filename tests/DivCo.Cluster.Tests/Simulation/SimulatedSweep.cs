@@ -44,7 +44,7 @@ internal sealed class SimulatedSweep
 
     public CoordinatorState State { get; private set; }
 
-    public bool IsOver => State.Phase.HasEnded() && State.Doomed.Count == 0;
+    public bool IsOver => State.Phase.HasEnded() && State.CheckpointsToDelete.Count == 0;
 
     public long Revision => _mistake == Mistake.CountsRevisionsByTheClock ? _clock : _live.Revision;
 
@@ -101,15 +101,15 @@ internal sealed class SimulatedSweep
             known = SweepPlan.AddUnlisted(known, ended, unlisted);
         }
 
-        if (Write(SweepPlan.Next(known)) && State.Doomed.Count > 0)
+        if (Write(SweepPlan.Next(known)) && State.CheckpointsToDelete.Count > 0)
         {
-            foreach (var toDelete in State.Doomed.Where(MayDelete))
+            foreach (var toDelete in State.CheckpointsToDelete.Where(MayDelete))
             {
                 _cluster.Log(() => $"the sweep deletes {toDelete}");
                 _cluster.Disk.Delete(toDelete.Trial, toDelete.Name);
             }
 
-            Write(State with { Doomed = [] });
+            Write(State with { CheckpointsToDelete = [] });
         }
     }
 

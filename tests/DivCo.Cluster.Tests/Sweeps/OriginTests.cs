@@ -82,7 +82,7 @@ public sealed class OriginTests
         Assert.All(later, trial =>
         {
             Assert.Equal(SweepPlan.CreateOrder(state, trial).Trial.Origin, trial.Origin!.StateSha256);
-            Assert.Matches(@"^pbt: .*trial \d+.*best \d.*changed", trial.Proposed);
+            Assert.Matches(@"^pbt: .*trial \d+.*best \d.*changed", trial.SearchReason);
             Assert.NotEqual(state.Trials[trial.Origin.Trial].Parameters, trial.Parameters);
         });
         Assert.InRange(

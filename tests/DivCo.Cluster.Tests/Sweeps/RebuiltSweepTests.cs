@@ -104,7 +104,11 @@ public sealed class RebuiltSweepTests : IDisposable
     {
         for (var turn = 0; turn < turns && !record.State.Phase.HasEnded(); turn++)
         {
-            var state = record.State with { DecidedAt = record.State.DecidedAt.AddSeconds(1), Doomed = [] };
+            var state = record.State with
+            {
+                DecidedAt = record.State.DecidedAt.AddSeconds(1),
+                CheckpointsToDelete = [],
+            };
             var live = state.Live().ToList();
             if (live.Count > 0)
             {

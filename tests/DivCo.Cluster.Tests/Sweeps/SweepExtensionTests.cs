@@ -61,14 +61,14 @@ public sealed class SweepExtensionTests
             );
         }
 
-        Assert.Equal([2, 3], state.Trials.Where(trial => trial.IsOwn).Select(trial => trial.Index));
-        Assert.All(state.Trials.Where(trial => trial.IsOwn), trial =>
+        Assert.Equal([2, 3], state.Trials.Where(trial => trial.IsAddedByUser).Select(trial => trial.Index));
+        Assert.All(state.Trials.Where(trial => trial.IsAddedByUser), trial =>
             Assert.Equal(1, trial.Parameters.Fields["tau"].NumberValue)
         );
         Assert.True(state.Trials[3].Parameters.Fields.ContainsKey("seed"));
         Assert.Equal(
             Ended().Trials.Select(trial => trial.Parameters),
-            state.Trials.Where(trial => !trial.IsOwn).Select(trial => trial.Parameters)
+            state.Trials.Where(trial => !trial.IsAddedByUser).Select(trial => trial.Parameters)
         );
     }
 

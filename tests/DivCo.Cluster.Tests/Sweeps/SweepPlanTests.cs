@@ -142,7 +142,7 @@ public sealed class SweepPlanTests
         var (borrowed, beyond) = (Specs.Checkpoint(5, 0, epoch: 0), Specs.Checkpoint(110, 0));
         state = SweepPlan.AddUnlisted(state, 0, [borrowed, best, other, newer, beyond]);
         Assert.Equal([10, 30, 40], state.Trials[0].Checkpoints.Select(entry => entry.Step));
-        Assert.Equal([other.Name, borrowed.Name], state.Doomed.Select(dropped => dropped.Name));
+        Assert.Equal([other.Name, borrowed.Name], state.CheckpointsToDelete.Select(dropped => dropped.Name));
     }
 
     [Fact]
@@ -175,8 +175,8 @@ public sealed class SweepPlanTests
 
         var trials = SweepPlan.Next(SweepPlan.Create(spec, default), onDisk).Trials;
         Assert.Equal(onDisk.Values, trials.Select(trial => SweepPlan.Resolve(spec, trial with { Resolved = null })));
-        Assert.Equal(drawn[0].Proposed, trials[0].Proposed);
-        Assert.Equal([false, false, true], trials.Select(trial => trial.IsOwn));
+        Assert.Equal(drawn[0].SearchReason, trials[0].SearchReason);
+        Assert.Equal([false, false, true], trials.Select(trial => trial.IsAddedByUser));
     }
 
     [Fact]
@@ -202,7 +202,7 @@ public sealed class SweepPlanTests
             new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Running, 1, proposals) }
         );
         Assert.Equal([10, 30, 40], state.Trials[0].Checkpoints.Select(entry => entry.Step));
-        Assert.Equal([new DroppedCheckpoint(0, proposals[1].Name)], state.Doomed);
+        Assert.Equal([new DroppedCheckpoint(0, proposals[1].Name)], state.CheckpointsToDelete);
         Assert.True(SweepPlan.IsDecision(Begun(), state));
     }
 

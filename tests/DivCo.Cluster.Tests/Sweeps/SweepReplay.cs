@@ -82,9 +82,9 @@ internal static class SweepReplay
                         Turn = 0,
                         At = default,
                         StopReason = string.IsNullOrEmpty(one.StopReason) ? one.StopReason : "stops",
-                        Proposed = null,
+                        SearchReason = null,
                         Reason = null,
-                        Judged = null,
+                        StoppingReason = null,
                     }
                 )
                 .Where(one => one != new SweepEvent { Kind = one.Kind, Trial = one.Trial })

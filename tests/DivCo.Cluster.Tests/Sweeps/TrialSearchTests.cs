@@ -91,7 +91,7 @@ public sealed class TrialSearchTests
         var best = TrialRanking.FindBest(state)!;
         Assert.InRange(best.Parameters.Fields["lambda_contra"].NumberValue, 1.8, 2.2);
         Assert.Equal(0.1, best.Parameters.Fields["tau"].NumberValue);
-        Assert.Matches(@"^gp: .* ± .*trial \d+", state.Trials[^1].Proposed);
+        Assert.Matches(@"^gp: .* ± .*trial \d+", state.Trials[^1].SearchReason);
     }
 
     [Fact]

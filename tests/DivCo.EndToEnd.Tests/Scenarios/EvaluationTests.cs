@@ -14,8 +14,8 @@ public sealed class EvaluationTests
         await scenario.Server("north", devices: 2);
         await scenario.Server("south", devices: 1);
         var plain = await (await scenario.Submit(Specs.Tiny(workers: 1))).WaitForSuccess();
-        var alone = await (await scenario.Submit(Judged(workers: 1))).WaitForSuccess();
-        var three = await (await scenario.Submit(Judged(workers: 3))).WaitForSuccess();
+        var alone = await (await scenario.Submit(Evaluated(workers: 1))).WaitForSuccess();
+        var three = await (await scenario.Submit(Evaluated(workers: 3))).WaitForSuccess();
 
         Assert.Equal(Hashes.From(plain).Weights, Hashes.From(alone).Weights);
         Assert.Equal(Hashes.From(plain).Weights, Hashes.From(three).Weights);
@@ -32,7 +32,7 @@ public sealed class EvaluationTests
         Assert.Single(Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")));
     }
 
-    private static string Judged(int workers) =>
+    private static string Evaluated(int workers) =>
         Specs
             .Tiny(workers: workers)
             .Replace("metric: {name: diversity, goal: maximize}", "metric: {name: frechet_distance}")

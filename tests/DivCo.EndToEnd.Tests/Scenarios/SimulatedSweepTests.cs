@@ -92,7 +92,7 @@ public sealed class SimulatedSweepTests
                         $"{index}",
                         trial.Id.Split('/')[1],
                         $"{trial.State}",
-                        trial.Proposed,
+                        trial.SearchReason,
                         .. trial
                             .Parameters.OrderBy(one => one.Key, StringComparer.Ordinal)
                             .Select(one => $"{one.Key}={one.Value}"),

@@ -260,7 +260,7 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
                 Commands =
                 [
                     .. decision.Commands.Select(command =>
-                        command is Prepare { Rank: >= 0 } prepare ? prepare with { Goes = true } : command
+                        command is Prepare { Rank: >= 0 } prepare ? prepare with { StartsWithoutGo = true } : command
                     ),
                 ],
             };
