@@ -16,7 +16,6 @@ public static class Login
     /// <summary>Returns the token of the user who makes a request. Null if there is none.</summary>
     public static string? TokenOf(HttpContext call)
     {
-        ArgumentNullException.ThrowIfNull(call);
         return call.Items[_token] as string;
     }
 

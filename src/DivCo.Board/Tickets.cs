@@ -43,7 +43,6 @@ public sealed record TicketList
     /// <summary>Adds a ticket and removes expired ones. If there are too many, also removes those that haven't been used for the longest time.</summary>
     public TicketList Add(Ticket ticket)
     {
-        ArgumentNullException.ThrowIfNull(ticket);
         var valid = Tickets.Where(other => other.IsValid(ticket.IssuedAt)).OrderBy(other => other.UsedAt).ToList();
         var alike = valid.Where(other => other.Holder == ticket.Holder && other.IsKey == ticket.IsKey);
         var tooMany = alike.SkipLast(MaxOfHolder - 1).ToList();

@@ -22,8 +22,6 @@ public sealed partial class Communicator
     public IReadOnlyDictionary<int, T> Swap<T>(Operation operation, IReadOnlyCollection<int> peers, Func<int, T> give)
         where T : class
     {
-        ArgumentNullException.ThrowIfNull(peers);
-        ArgumentNullException.ThrowIfNull(give);
         return !IsOneProcess
             ? throw new InvalidOperationException(
                 $"The ranks of {Quorum} run in several processes; only ranks of one process can swap objects."

@@ -78,7 +78,6 @@ public sealed partial class Communicator : IDisposable
     public void AllReduce<T>(Operation operation, ShardStack<T> own, int totalShards, Span<T> result)
         where T : unmanaged, INumber<T>
     {
-        ArgumentNullException.ThrowIfNull(own);
         CheckShards(own, totalShards);
         if (result.Length != own.Length)
         {
@@ -123,8 +122,6 @@ public sealed partial class Communicator : IDisposable
         Func<int, int> lengthOf
     )
     {
-        ArgumentNullException.ThrowIfNull(ownRows);
-        ArgumentNullException.ThrowIfNull(lengthOf);
         var gather = new SliceGather(_channel, grid, lengthOf);
         gather.Check(ownRows);
         return Run(Collective.GatherSlices, operation, () => gather.Run(ownRows));
@@ -142,7 +139,6 @@ public sealed partial class Communicator : IDisposable
     /// <exception cref="ArgumentException">The record has the wrong length.</exception>
     public IReadOnlyList<byte[]> GatherRecords(Operation operation, ReadOnlyMemory<byte> own, Func<int, int> lengthOf)
     {
-        ArgumentNullException.ThrowIfNull(lengthOf);
         var gather = new RecordGather(_channel, lengthOf);
         gather.Check(own.Span);
         return Run(Collective.GatherRecords, operation, () => gather.Run(own.Span));

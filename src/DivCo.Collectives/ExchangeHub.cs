@@ -82,8 +82,6 @@ public sealed class ExchangeHub
     /// </exception>
     public Communicator Join(Quorum quorum, int rank, ExchangeTimeouts timeouts, CancellationToken abort)
     {
-        ArgumentNullException.ThrowIfNull(quorum);
-        ArgumentNullException.ThrowIfNull(timeouts);
         ArgumentOutOfRangeException.ThrowIfNegative(rank);
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(rank, quorum.Size);
         timeouts.Validate();
@@ -132,7 +130,6 @@ public sealed class ExchangeHub
     public IDisposable OfferState(string trialId, uint epoch, StateOffer offer)
     {
         ArgumentException.ThrowIfNullOrEmpty(trialId);
-        ArgumentNullException.ThrowIfNull(offer);
         return FindNewestJoinedEpoch(trialId) is { } joined && joined >= epoch
             ? throw new InvalidOperationException(
                 $"Can't offer a state for quorum {epoch} of {trialId}: this process trains in quorum {joined}."
@@ -165,8 +162,6 @@ public sealed class ExchangeHub
     {
         ArgumentException.ThrowIfNullOrEmpty(trialId);
         ArgumentException.ThrowIfNullOrEmpty(source);
-        ArgumentNullException.ThrowIfNull(address);
-        ArgumentNullException.ThrowIfNull(timeouts);
         timeouts.Validate();
         var fetch = new StateFetch(trialId, epoch, source, address, timeouts, new PeerDialer(Tls, Key), abort);
         return _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId)).Reading is { } here

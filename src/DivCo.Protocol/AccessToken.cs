@@ -36,7 +36,6 @@ public static class AccessToken
 
     public static bool IsHash(string text)
     {
-        ArgumentNullException.ThrowIfNull(text);
         return text.StartsWith(HashPrefix, StringComparison.Ordinal)
             && text.Length == HashPrefix.Length + (2 * SHA256.HashSizeInBytes)
             && text.AsSpan(HashPrefix.Length).IndexOfAnyExcept(_digits) < 0;
@@ -45,7 +44,6 @@ public static class AccessToken
     /// <summary>Parses the expiry time in a line of a token file. Null if the word isn't a valid <c>until=time</c>.</summary>
     public static DateTimeOffset? ParseUntil(string word)
     {
-        ArgumentNullException.ThrowIfNull(word);
         if (!word.StartsWith(UntilPrefix, StringComparison.Ordinal))
         {
             return null;
@@ -64,7 +62,6 @@ public static class AccessToken
     /// <summary>Parses the team in a line of a token file. Null if the word isn't a valid <c>team=name</c>.</summary>
     public static string? ParseTeam(string word)
     {
-        ArgumentNullException.ThrowIfNull(word);
         return word.StartsWith(TeamPrefix, StringComparison.Ordinal) && SweepId.IsValid(word[TeamPrefix.Length..])
             ? word[TeamPrefix.Length..]
             : null;

@@ -46,7 +46,6 @@ public static class LocalKey
     /// <summary>Returns the key for a server. Null if the address isn't on loopback, or no server of this user has written a key.</summary>
     public static string? Find(Uri server)
     {
-        ArgumentNullException.ThrowIfNull(server);
         return server.IsLoopback
             ? Folders()
                 .Where(folder => !IsTemporary(folder) || PrivateFolder.IsMine(PrivateFolder.PathIn(Temporary)))

@@ -27,9 +27,6 @@ public sealed class TrainingReplica : IDisposable
     /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
     public TrainingReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
-        ArgumentNullException.ThrowIfNull(config);
-        ArgumentNullException.ThrowIfNull(dataset);
-        ArgumentNullException.ThrowIfNull(device);
         (Config, Dataset, Device) = (config, dataset, device.WithPrecision(config.Precision));
         _state = Begin();
     }
@@ -85,7 +82,6 @@ public sealed class TrainingReplica : IDisposable
     /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
     public void Load(CheckpointFolder checkpoints, string path, string trialHash)
     {
-        ArgumentNullException.ThrowIfNull(checkpoints);
         var manifest = checkpoints.ReadManifest(path, trialHash);
         if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset.Sha256)
         {
@@ -132,7 +128,6 @@ public sealed class TrainingReplica : IDisposable
     /// </summary>
     public void Write(Stream destination)
     {
-        ArgumentNullException.ThrowIfNull(destination);
         _state.Canonical.Write(Updates, destination.Write);
         destination.Write(Latest.Encode());
     }
@@ -148,7 +143,6 @@ public sealed class TrainingReplica : IDisposable
     /// <remarks>Exceptions of the stream are passed on unchanged. After any exception, the replica is unchanged.</remarks>
     public void Receive(Stream source, long bytes, long updates, string sha256, CancellationToken abort)
     {
-        ArgumentNullException.ThrowIfNull(source);
         ArgumentException.ThrowIfNullOrEmpty(sha256);
         ArgumentOutOfRangeException.ThrowIfNegative(updates);
         var canonical = _state.Canonical;

@@ -18,8 +18,6 @@ public sealed record Quorum
     public Quorum(string trialId, uint epoch, IReadOnlyList<string> members, IReadOnlyList<Uri> addresses)
     {
         ArgumentException.ThrowIfNullOrEmpty(trialId);
-        ArgumentNullException.ThrowIfNull(members);
-        ArgumentNullException.ThrowIfNull(addresses);
         if (members.Count == 0 || members.Any(string.IsNullOrEmpty))
         {
             throw new ArgumentException(

@@ -62,7 +62,6 @@ public sealed class ScriptedKill
     /// <exception cref="FormatException">The text doesn't have the format of <see cref="Variable"/>.</exception>
     public static ScriptedKill Parse(string text)
     {
-        ArgumentNullException.ThrowIfNull(text);
         var fields = Split(text) ?? [];
         var error = fields.Remove("error", out var words) ? words : null;
         return

@@ -61,7 +61,6 @@ public sealed class ShardStack<T>
     /// <summary>Takes back a rented buffer that won't be pushed.</summary>
     public void Return(T[] buffer)
     {
-        ArgumentNullException.ThrowIfNull(buffer);
         CheckLength(buffer);
         _free.Push(buffer);
     }
@@ -70,7 +69,6 @@ public sealed class ShardStack<T>
     /// <exception cref="ArgumentException">The shard doesn't follow the last one, or the buffer's length isn't <see cref="Length"/>.</exception>
     public void Push(int shard, T[] buffer)
     {
-        ArgumentNullException.ThrowIfNull(buffer);
         CheckLength(buffer);
         Extend(shard);
         _tree.Put(TreeNode.Leaf(shard), buffer);

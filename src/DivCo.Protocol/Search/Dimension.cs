@@ -19,7 +19,6 @@ public sealed class Dimension
 
     public Dimension(string path, ParameterSpec parameter)
     {
-        ArgumentNullException.ThrowIfNull(parameter);
         (Path, _parameter) = (path, parameter);
         for (var index = 0; index < parameter.Values.Count; index++)
         {
@@ -78,7 +77,6 @@ public sealed class Dimension
     /// <summary>Returns the coordinate of a value. Null if the search can't draw the value.</summary>
     public double? CoordinateOf(Value value)
     {
-        ArgumentNullException.ThrowIfNull(value);
         if (Categories > 0)
         {
             return _indices.TryGetValue(value, out var index) ? index : null;

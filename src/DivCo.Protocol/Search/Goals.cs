@@ -15,7 +15,6 @@ public static class Goals
     /// </param>
     public static IReadOnlyList<int> Front(IReadOnlyList<IReadOnlyList<double>> scores)
     {
-        ArgumentNullException.ThrowIfNull(scores);
         List<int> front = [];
 
         // In this order, no trial is beaten by a later one.
@@ -50,7 +49,6 @@ public static class Goals
         IReadOnlyList<double> worst
     )
     {
-        ArgumentNullException.ThrowIfNull(best);
         return Volume(
             [
                 .. scores.Select(score =>
@@ -80,7 +78,6 @@ public static class Goals
     /// </summary>
     public static double[] Combine(IReadOnlyList<IReadOnlyList<double>> scores, IReadOnlyList<double> weights)
     {
-        ArgumentNullException.ThrowIfNull(weights);
         var finite = scores.Where(score => score.All(double.IsFinite)).ToList();
         var (low, high) = (
             weights.Select((_, k) => finite.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray(),

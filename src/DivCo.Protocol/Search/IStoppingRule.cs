@@ -37,7 +37,6 @@ public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, 
     /// <param name="spec">A spec with early_terminate, whose defaults are set.</param>
     public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials)
     {
-        ArgumentNullException.ThrowIfNull(spec);
         var (rule, trial) = (spec.EarlyTerminate, spec.Trial);
         var isEvaluated = spec
             .Metrics.Select(metric => metric.Name)

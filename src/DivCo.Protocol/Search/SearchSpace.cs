@@ -98,7 +98,6 @@ public sealed class SearchSpace
     /// <summary>Returns the point of a trial with these values. Null if the trial uses a value that the space doesn't have.</summary>
     public Point? Locate(IReadOnlyDictionary<string, Value> values)
     {
-        ArgumentNullException.ThrowIfNull(values);
         var used = _used?.Invoke(values);
         var coordinates = new double[Dimensions.Count];
         for (var j = 0; j < coordinates.Length; j++)

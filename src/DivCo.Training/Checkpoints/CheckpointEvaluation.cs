@@ -73,7 +73,6 @@ public sealed class NonFiniteAsNullConverter : JsonConverter<double>
     /// <inheritdoc/>
     public override void Write(Utf8JsonWriter writer, double value, JsonSerializerOptions options)
     {
-        ArgumentNullException.ThrowIfNull(writer);
         if (double.IsFinite(value))
         {
             writer.WriteNumberValue(value);

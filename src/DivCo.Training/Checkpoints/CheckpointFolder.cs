@@ -122,7 +122,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// <exception cref="CheckpointException">A checkpoint can't be read or written. The message names the file and the reason.</exception>
     public WrittenCheckpoint CopyFrom(CheckpointFolder other, string name, string otherHash, CheckpointFacts own)
     {
-        ArgumentNullException.ThrowIfNull(other);
         WrittenCheckpoint found = other.Find(name, otherHash);
         CheckpointManifest manifest = found.Manifest;
         return Write(
@@ -152,9 +151,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// </exception>
     public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
     {
-        ArgumentNullException.ThrowIfNull(other);
-        ArgumentNullException.ThrowIfNull(found);
-        ArgumentNullException.ThrowIfNull(own);
         string name = CheckpointName.Format(found.Manifest.Step, own.Epoch);
         string final = Path.Combine(Root, name);
         try

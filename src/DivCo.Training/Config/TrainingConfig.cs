@@ -277,8 +277,6 @@ public sealed record TrainingConfig
     /// <exception cref="TrainingConfigException">A field has a value that this release doesn't know.</exception>
     public static TrainingConfig Parse(TrialSpec trial, Func<string, string> networkFile)
     {
-        ArgumentNullException.ThrowIfNull(trial);
-        ArgumentNullException.ThrowIfNull(networkFile);
         Choice.CheckNames(trial);
         return TrialSettings.Read<TrainingConfig>(trial) with
         {

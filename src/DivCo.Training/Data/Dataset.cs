@@ -121,14 +121,12 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
     /// <summary>Creates the request for the data set of a trial.</summary>
     public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot)
     {
-        ArgumentNullException.ThrowIfNull(config);
         return Create(config.Task, config.Dataset, config.Model.ImageSize, config.Model.Channels, split, dataRoot);
     }
 
     /// <summary>Creates the request for the data set of a trial. The trial may still lack settings that have nothing to do with its images.</summary>
     public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot)
     {
-        ArgumentNullException.ThrowIfNull(trial);
         var dataset = DatasetConfig.Parse(trial);
         return Create(trial.Task, dataset, trial.Model.ImageSize, trial.Model.Channels, split, dataRoot);
     }

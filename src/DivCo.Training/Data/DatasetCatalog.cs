@@ -67,7 +67,6 @@ public static class DatasetCatalog
     /// </exception>
     public static Dataset Open(DatasetRequest request)
     {
-        ArgumentNullException.ThrowIfNull(request);
         var key = request with
         {
             Kind = request.Name == ImageFolder.DatasetName ? request.Kind : null,

@@ -146,8 +146,6 @@ public sealed record TrialEvaluation(
         Func<string, string> networkFile
     )
     {
-        ArgumentNullException.ThrowIfNull(trial);
-        ArgumentNullException.ThrowIfNull(test);
         return trial.Evaluation is { } evaluation
             ? new TrialEvaluation(
                 evaluation.Every,

@@ -38,11 +38,7 @@ public sealed class Evaluator : IDisposable
         Action<double>? progress = null
     )
     {
-        ArgumentNullException.ThrowIfNull(settings);
-        ArgumentNullException.ThrowIfNull(training);
-        ArgumentNullException.ThrowIfNull(test);
         ArgumentException.ThrowIfNullOrEmpty(cacheFolder);
-        ArgumentNullException.ThrowIfNull(device);
         settings.Check();
         TorchRuntime.EnterThread();
         (_settings, _training, _test) = (settings, training, test);
@@ -75,7 +71,6 @@ public sealed class Evaluator : IDisposable
     /// <inheritdoc cref="Evaluate(TrainedModel, CancellationToken, Action{double}?)"/>
     public EvaluationResult EvaluateReal(TrainedModel model, CancellationToken abort, Action<double>? progress = null)
     {
-        ArgumentNullException.ThrowIfNull(model);
         var real = RealImages.CreateStandIns(_training, _test, model.Task.Conditions, _settings.Seed);
         return Evaluate(model, real, isReal: true, progress, abort);
     }
@@ -83,7 +78,6 @@ public sealed class Evaluator : IDisposable
     /// <summary>Returns how many images <see cref="EvaluateReal"/> repeats, because there are too few real ones.</summary>
     public int CountRepeatedRealImages(TrainedModel model)
     {
-        ArgumentNullException.ThrowIfNull(model);
         return RealImages.CountRepeats(_training, _test, model.Task.Conditions, _settings.Samples, _settings.Seed);
     }
 
@@ -101,7 +95,6 @@ public sealed class Evaluator : IDisposable
         CancellationToken abort
     )
     {
-        ArgumentNullException.ThrowIfNull(model);
         if (model.Dataset.Sha256 != _test.Sha256)
         {
             throw new EvaluationException(

@@ -13,7 +13,6 @@ public static class DatasetPicture
     /// <param name="seed">The trial's seed, which determines how images are cropped and mirrored.</param>
     public static byte[] EncodePng(Dataset dataset, ulong seed)
     {
-        ArgumentNullException.ThrowIfNull(dataset);
         var varied = new AugmentationStream(seed);
         var rows = dataset switch
         {

@@ -31,8 +31,6 @@ public static class PyTorchExport
         IReadOnlyList<string>? classNames = null
     )
     {
-        ArgumentNullException.ThrowIfNull(config);
-        ArgumentNullException.ThrowIfNull(snapshot);
         var written = new List<string>();
         var networks = StateDicts(snapshot.AveragedWeights);
         foreach (var (name, path) in config.Model.Exported)

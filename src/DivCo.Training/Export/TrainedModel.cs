@@ -23,9 +23,6 @@ public sealed class TrainedModel : IDisposable
         ComputeDevice device
     )
     {
-        ArgumentNullException.ThrowIfNull(config);
-        ArgumentNullException.ThrowIfNull(snapshot);
-        ArgumentNullException.ThrowIfNull(device);
         TorchRuntime.EnterThread();
         (Dataset, Step) = (dataset, snapshot.Step);
 

@@ -89,7 +89,6 @@ public static class GridSize
     /// </summary>
     public static long Compute(SweepSpec spec)
     {
-        ArgumentNullException.ThrowIfNull(spec);
         var size = 1L;
         foreach (var parameter in spec.Parameters.Values)
         {

@@ -39,7 +39,6 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
     /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static IReadOnlyList<SpeedAdvice> For(SweepSpec complete, bool onGpus)
     {
-        ArgumentNullException.ThrowIfNull(complete);
         var advice = new List<SpeedAdvice>();
         var shards = ShardsFor(complete, onGpus);
         if (shards is { } better && better != complete.Trial.Shards.Data)
@@ -69,7 +68,6 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
     /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static int? ShardsFor(SweepSpec complete, bool onGpus)
     {
-        ArgumentNullException.ThrowIfNull(complete);
         var space = new FieldValues(complete);
         var batches = space.Integers("batch_size").Where(batch => batch >= 1).ToList();
         if (batches.Count == 0 || complete.Parameters.ContainsKey(Shards) || complete.Trial.Shards is not { } shards)

@@ -11,7 +11,6 @@ public static class SweepSpace
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static SearchSpace Create(SweepSpec spec)
     {
-        ArgumentNullException.ThrowIfNull(spec);
         var searched = TrialFields.All.Where(field => spec.Parameters.ContainsKey(field.Path)).ToList();
         if (searched.All(field => field.When is null))
         {

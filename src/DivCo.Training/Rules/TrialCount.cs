@@ -19,7 +19,6 @@ public static class TrialCount
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static int Maximum(SweepSpec spec)
     {
-        ArgumentNullException.ThrowIfNull(spec);
         if (CountDifferent(spec) is not { } different || SearchMethods.Get(spec.Method).Replaces)
         {
             return spec.Limits.MaxTrials;

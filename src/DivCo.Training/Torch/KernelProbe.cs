@@ -27,10 +27,8 @@ public static class KernelProbe
         CancellationToken cancel
     )
     {
-        ArgumentNullException.ThrowIfNull(shape);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(devices);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(repetitions);
-        ArgumentNullException.ThrowIfNull(device);
         return new ProbeResult(
             device.HardwareClass,
             devices,

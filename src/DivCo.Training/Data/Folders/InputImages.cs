@@ -31,7 +31,6 @@ public sealed record InputImages(Dataset Dataset, IReadOnlyList<string> Names)
     /// </exception>
     public static InputImages Read(TrainingConfig config, IReadOnlyList<string> paths)
     {
-        ArgumentNullException.ThrowIfNull(config);
         var kind = DatasetKinds.NeededBy(config.Task);
         if (kind == DatasetKind.LabelledImages)
         {
