@@ -268,39 +268,28 @@ internal static class DeviceLeases
 
 /// <summary>A trial's request for devices.</summary>
 /// <param name="Priority">Trials with a higher priority are served first.</param>
-[GenerateSerializer, Immutable]
-public sealed record WaitingTrial(
-    [property: Id(0)] string TrialId,
-    [property: Id(1)] int Min,
-    [property: Id(2)] int Priority = 0
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
 {
     /// <summary>The largest number of devices that the trial can use.</summary>
-    [Id(3)]
     public int Max { get; init; } = Min;
 
     /// <summary>Maximum number of trials of the same sweep that may have devices at the same time.</summary>
-    [Id(4)]
     public int MaxConcurrent { get; init; } = int.MaxValue;
 
     /// <summary>True if the trial lost its devices during training, for example because their server crashed.</summary>
-    [Id(5)]
     public bool WasInterrupted { get; init; }
 
     /// <summary>True if the trial needs servers that no other trial uses.</summary>
-    [Id(9)]
     public bool IsExclusive { get; init; }
 
     /// <summary>Hardware class on which the trial has trained so far. Null if it hasn't begun.</summary>
-    [Id(6)]
     public string? HardwareClass { get; init; }
 
     /// <summary>True if a user has allowed another class, in case the cluster has too few devices of the trial's own.</summary>
-    [Id(7)]
     public bool AcceptsOtherClass { get; init; }
 
-    [Id(8)]
-    public string Sweep { get; } = SweepOf(TrialId);
+    public string Sweep { get; init; } = SweepOf(TrialId);
 
     /// <summary>Returns the hardware classes on which the trial may train, in ordinal order.</summary>
     /// <param name="sizes">Number of the cluster's devices, by hardware class.</param>

@@ -3,22 +3,19 @@ namespace DivCo.Cluster.Devices;
 /// <summary>
 /// The stored state of the device pool: leases and the ids of devices. Announcements aren't stored, because silos repeat them.
 /// </summary>
-[GenerateSerializer]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
 {
     /// <summary>Token of the newest lease. Tokens only increase, so the pool recognises a trial that still uses an outdated lease.</summary>
-    [Id(0)]
     public long LastToken { get; set; }
 
     /// <summary>Leases by the id of the trial that holds them.</summary>
-    [Id(1)]
     public Dictionary<string, Lease> Leases { get; set; } = [];
 
     /// <summary>
     /// Ids of the devices that the pool expects to see, each with the name of its silo. These are all devices whose silos haven't shut down. The pool
     /// stores the ids to detect lost devices even after it crashed together with their silo.
     /// </summary>
-    [Id(3)]
     public Dictionary<string, string> Expected { get; set; } = [];
 }
 
@@ -28,23 +25,16 @@ public sealed record DevicePoolState
 /// <param name="Token">
 /// Number that increases whenever devices are added to a lease. If two leases contain the same device, the lease with the higher token is valid.
 /// </param>
-[GenerateSerializer, Immutable]
-public sealed record Lease(
-    [property: Id(0)] string TrialId,
-    [property: Id(1)] long Token,
-    [property: Id(2)] IReadOnlyList<Device> Devices
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Devices)
 {
     /// <summary>The lease's first token. Leases that began earlier are served first.</summary>
-    [Id(3)]
     public long First { get; init; } = Token;
 
     /// <summary>The smallest number of devices that the trial can train on.</summary>
-    [Id(4)]
     public int Min { get; init; } = Devices.Count;
 
     /// <summary>True if no other trial gets devices on the servers of this lease.</summary>
-    [Id(5)]
     public bool IsExclusive { get; init; }
 
     /// <summary>
@@ -57,15 +47,13 @@ public sealed record Lease(
 }
 
 /// <summary>The pool's answer to a request for devices, with a reason for the user. The lease is null if the trial got no devices.</summary>
-[GenerateSerializer, Immutable]
-public sealed record LeaseDecision([property: Id(0)] Lease? Lease, [property: Id(1)] string Reason)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record LeaseDecision(Lease? Lease, string Reason)
 {
     /// <summary>True if a problem prevents the lease, such as a full disk. False if the trial only has to wait for its turn.</summary>
-    [Id(350)]
     public bool HasProblem { get; init; }
 
     /// <summary>A hardware class with enough devices, if the cluster has too few of the trial's own class. Otherwise null.</summary>
-    [Id(2)]
     public string? OtherClass { get; init; }
 }
 
@@ -73,16 +61,10 @@ public sealed record LeaseDecision([property: Id(0)] Lease? Lease, [property: Id
 /// <param name="Lease">The current lease, with each device as its silo last announced it. Null if the lease is over.</param>
 /// <param name="Lost">Ids of leased devices that are no longer announced.</param>
 /// <param name="Yield">True if the trial must return its remaining devices. They are too few for this trial, but another trial can use them.</param>
-[GenerateSerializer, Immutable]
-public sealed record LeaseExtension(
-    [property: Id(0)] Lease? Lease,
-    [property: Id(1)] IReadOnlyList<string> Lost,
-    [property: Id(2)] bool Yield,
-    [property: Id(3)] string Reason
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record LeaseExtension(Lease? Lease, IReadOnlyList<string> Lost, bool Yield, string Reason)
 {
     /// <summary>A trial that must run alone on a server of this lease. The holder saves a checkpoint and returns its devices. Usually null.</summary>
-    [Id(4)]
     public string? MakeRoomFor { get; init; }
 }
 

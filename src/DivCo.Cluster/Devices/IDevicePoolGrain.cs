@@ -56,8 +56,8 @@ public interface ISweepOfLease : IGrainWithStringKey
 }
 
 /// <summary>A device and the trial that leases it. The trial is null if the device is free.</summary>
-[GenerateSerializer, Immutable]
-public sealed record DeviceUse([property: Id(0)] Device Device, [property: Id(1)] string? TrialId)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record DeviceUse(Device Device, string? TrialId)
 {
     internal static IReadOnlyList<DeviceUse> List(DevicePoolState state, IEnumerable<Device> devices)
     {
@@ -74,13 +74,8 @@ public sealed record DeviceUse([property: Id(0)] Device Device, [property: Id(1)
 }
 
 /// <summary>A silo, its build, the number of its devices, and how many of them are leased.</summary>
-[GenerateSerializer, Immutable]
-public sealed record ServerUse(
-    [property: Id(0)] string Name,
-    [property: Id(1)] string Build,
-    [property: Id(2)] int Devices,
-    [property: Id(3)] int Leased
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record ServerUse(string Name, string Build, int Devices, int Leased)
 {
     /// <summary>True if the silo has devices and no trial leases any, so that stopping it interrupts nothing.</summary>
     public bool IsIdle => Devices > 0 && Leased == 0;
@@ -112,27 +107,17 @@ public sealed record ServerUse(
 /// <param name="HardwareClass">Devices of one hardware class compute equal results bit for bit. A trial uses devices of only one class.</param>
 /// <param name="Exchange">Address at which the silo receives gradients.</param>
 /// <param name="Incarnation">Random id of the silo's process, which changes with every restart.</param>
-[GenerateSerializer, Immutable]
-public sealed record Device(
-    [property: Id(0)] string Id,
-    [property: Id(1)] string Silo,
-    [property: Id(2)] string HardwareClass,
-    [property: Id(3)] Uri Exchange,
-    [property: Id(4)] string Incarnation
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record Device(string Id, string Silo, string HardwareClass, Uri Exchange, string Incarnation)
 {
     /// <summary>Model of the GPU or of the processor.</summary>
-    [Id(5)]
     public string Model { get; init; } = "";
 
     /// <summary>Memory of the GPU, or of the machine for a CPU thread. 0 if unknown.</summary>
-    [Id(6)]
     public long MemoryBytes { get; init; }
 
     /// <summary>Newest CUDA version that the GPU's driver supports. Empty for a CPU thread.</summary>
-    [Id(7)]
     public string Driver { get; init; } = "";
 
-    [Id(8)]
     public string Libtorch { get; init; } = "";
 }

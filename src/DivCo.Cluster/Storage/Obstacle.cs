@@ -10,8 +10,8 @@ namespace DivCo.Cluster.Storage;
 /// <param name="IsRedis">
 /// True if the Redis server with the records doesn't respond, or has lost the records. Decisions then wait for Redis, but training continues.
 /// </param>
-[GenerateSerializer, Immutable]
-public sealed record Obstacle([property: Id(0)] string Text, [property: Id(1)] bool IsRedis = false)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record Obstacle(string Text, bool IsRedis = false)
 {
     /// <summary>
     /// Returns the obstacle that an exception reports. Returns null if waiting won't help: for a bug, a damaged record, or a record that

@@ -58,8 +58,8 @@ internal sealed class ProtobufJsonConverter : JsonConverterFactory
 }
 
 /// <summary>A serialized protobuf message, sent between grains.</summary>
-[GenerateSerializer, Immutable]
-public readonly record struct MessageBytes([property: Id(0)] byte[] Bytes);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public readonly record struct MessageBytes(byte[] Bytes);
 
 /// <summary>Orleans converter that sends a protobuf message in protobuf's binary format.</summary>
 public abstract class MessageConverter<T>(MessageParser<T> parser) : IConverter<T, MessageBytes>

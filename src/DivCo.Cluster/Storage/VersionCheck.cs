@@ -90,10 +90,9 @@ internal sealed class VersionCheck(
 }
 
 /// <summary>The stored record of the version that a cluster's silos run.</summary>
-[GenerateSerializer]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 internal sealed record ClusterVersion
 {
-    [Id(0)]
     public string Version { get; set; } = "";
 }
 

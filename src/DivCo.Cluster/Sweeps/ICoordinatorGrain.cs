@@ -61,10 +61,9 @@ public interface ICoordinatorGrain : ISweepReports
 /// <summary>The result of a change to a sweep.</summary>
 /// <param name="Sweep">The sweep after the change. Null if the sweep or trial doesn't exist, or the change was refused.</param>
 /// <param name="Refusal">Why the change was refused. Null if it was made.</param>
-[GenerateSerializer, Immutable]
-public sealed record SweepChange([property: Id(0)] Sweep? Sweep, [property: Id(1)] string? Refusal = null)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
 {
     /// <summary>Files that stay in the folder of a deleted sweep, because divco didn't write them.</summary>
-    [Id(2)]
     public IReadOnlyList<string> KeptFiles { get; init; } = [];
 }

@@ -14,14 +14,12 @@ public interface ISweepCatalogGrain : IGrainWithIntegerKey
     Task<IReadOnlyList<string>> List(string after, int count);
 }
 
-[GenerateSerializer]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record SweepCatalogState
 {
-    [Id(0)]
     public List<string> Ids { get; init; } = [];
 
     /// <summary>The catalog has read the journal of restored sweeps up to this batch. See <see cref="RestoredSweeps"/>.</summary>
-    [Id(330)]
     public long Restored { get; init; }
 }
 

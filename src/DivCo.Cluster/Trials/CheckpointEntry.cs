@@ -11,35 +11,32 @@ namespace DivCo.Cluster.Trials;
 /// </param>
 /// <param name="Path">Full path of the folder when the checkpoint was written. The results folder may have moved since.</param>
 /// <param name="Metrics">Metrics at this step, by name, such as loss_g.</param>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CheckpointEntry(
-    [property: Id(0)] string Name,
-    [property: Id(1)] string Path,
-    [property: Id(2)] string ManifestSha256,
-    [property: Id(3)] int Step,
-    [property: Id(4)] uint Epoch,
-    [property: Id(5)] Dictionary<string, double> Metrics,
-    [property: Id(6)] string WeightsSha256,
-    [property: Id(7)] string StateSha256,
-    [property: Id(8)] DateTimeOffset WrittenAt
+    string Name,
+    string Path,
+    string ManifestSha256,
+    int Step,
+    uint Epoch,
+    Dictionary<string, double> Metrics,
+    string WeightsSha256,
+    string StateSha256,
+    DateTimeOffset WrittenAt
 )
 {
     /// <summary>Message that names the metrics that the evaluation couldn't compute, and the reasons. Null if it computed all of them.</summary>
-    [Id(9)]
     public string? LeftOut { get; init; }
 
     /// <summary>
     /// True if this checkpoint has metrics but no files. The metrics come from an earlier trial with the same weights, whose
     /// checkpoint was already deleted. Sweeps use such metrics to compare trials, but no trial can resume from this checkpoint.
     /// </summary>
-    [Id(320)]
     public bool HasOnlyMetrics { get; init; }
 
     /// <summary>
     /// False if the checkpoint was found on disk before it got the metrics of its sample images. A trial can resume from it, but no rule may judge or
     /// drop it yet. The trial's next run computes the metrics and reports the checkpoint again.
     /// </summary>
-    [Id(321)]
     public bool HasMetrics { get; init; } = true;
 
     /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
@@ -51,15 +48,12 @@ public sealed record CheckpointEntry(
     }
 
     /// <summary>Hardware class that computed the weights. Only devices of this class can continue the training exactly.</summary>
-    [Id(10)]
     public string HardwareClass { get; init; } = "";
 
     /// <summary>Version of the arithmetic that computed the weights.</summary>
-    [Id(11)]
     public int Arithmetic { get; init; } = CheckpointManifest.CurrentArithmetic;
 
     /// <summary>True if the training has moved to another hardware class or arithmetic on its way here.</summary>
-    [Id(12)]
     public bool IsInexact { get; init; }
 
     /// <summary>True if the checkpoint was copied from another trial. No quorum has the epoch 0.</summary>

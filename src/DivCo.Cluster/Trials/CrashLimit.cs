@@ -111,22 +111,18 @@ internal static class CrashLimit
 }
 
 /// <summary>The crashes of a trial's servers since the trial last made progress.</summary>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record ServerCrashes
 {
-    [Id(0)]
     public int Count { get; init; }
 
     /// <summary>The trial's progress at the last crash, in updates.</summary>
-    [Id(1)]
     public long Updates { get; init; }
 
     /// <summary>When the trial noticed the last crash.</summary>
-    [Id(2)]
     public DateTimeOffset Last { get; init; }
 
     /// <summary>The devices that work for the trial. They are stored, because a crash may also end the trial's grain.</summary>
-    [Id(3)]
     public IReadOnlyList<Device> Watched { get; init; } = [];
 
     /// <summary>True if the next crash makes the trial fail. The trial then needs servers that no other trial uses.</summary>

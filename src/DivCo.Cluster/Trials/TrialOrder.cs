@@ -9,68 +9,56 @@ namespace DivCo.Cluster.Trials;
 /// <param name="Resources">The number of devices and how they are used. These settings don't affect the weights.</param>
 /// <param name="Stop">True if the trial has to save a checkpoint and stop.</param>
 /// <param name="Checkpoints">The trial's checkpoints that the sweep has recorded, newest first.</param>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialOrder(
-    [property: Id(0)] int Run,
-    [property: Id(1)] string TrialHash,
-    [property: Id(2)] TrialSpec Trial,
-    [property: Id(3)] Resources Resources,
-    [property: Id(4)] bool Stop,
-    [property: Id(5)] IReadOnlyList<CheckpointEntry> Checkpoints
+    int Run,
+    string TrialHash,
+    TrialSpec Trial,
+    Resources Resources,
+    bool Stop,
+    IReadOnlyList<CheckpointEntry> Checkpoints
 )
 {
     /// <summary>Trace context of the span that sent the instructions. Null if they aren't traced.</summary>
-    [Id(6)]
     public string? Trace { get; init; }
 
     /// <summary>The highest <see cref="TrialState.FirstEpoch"/> that the trial has reported, in case its record is lost.</summary>
-    [Id(7)]
     public uint FirstEpoch { get; init; }
 
     /// <summary>True to start at step 0 if the trial can't continue from its checkpoints.</summary>
-    [Id(8)]
     public bool MayStartOver { get; init; }
 
     /// <summary>
     /// True to let the trial continue from a checkpoint of another hardware class
     /// or arithmetic, if it has to. The weights then can't be reproduced bit for bit.
     /// </summary>
-    [Id(110)]
     public bool Inexact { get; init; }
 
     /// <summary>Maximum number of the sweep's trials that train at the same time.</summary>
-    [Id(230)]
     public int MaxConcurrent { get; init; } = int.MaxValue;
 
     /// <summary>Another trial's checkpoint from which this trial starts. Null if it starts at step 0.</summary>
-    [Id(240)]
     public TrialOrigin? Origin { get; init; }
 
     /// <summary>True to train the trial even if it could reuse the results of an earlier one.</summary>
-    [Id(320)]
     public bool Fresh { get; init; }
 
     /// <summary>Values that the sweep's decisions need. The trial reuses earlier results only as far as it can supply them.</summary>
-    [Id(322)]
     public IReadOnlyList<NeededValues> Needs { get; init; } = [];
 
     /// <summary>Maximum training time, in hours. Null if there is no limit.</summary>
-    [Id(321)]
     public double? MaxHours { get; init; }
 
     /// <summary>Name of the user who submitted the sweep. Null if it isn't known.</summary>
-    [Id(360)]
     public string? Owner { get; init; }
 
     /// <summary>Team of the user who submitted the sweep. Null if the user's token has none.</summary>
-    [Id(361)]
     public string? Team { get; init; }
 
     /// <summary>
     /// How the trial had spent its time until its last report. The sweep sends
     /// this in case the trial's record was lost. Null if the sweep doesn't know.
     /// </summary>
-    [Id(362)]
     public TrialTimes? Times { get; init; }
 
     /// <summary>Number of devices on which the trial trains.</summary>
@@ -85,67 +73,53 @@ public sealed record TrialOrder(
 /// <param name="Trial">Index of the trial that wrote the checkpoint.</param>
 /// <param name="Checkpoint">Name of the checkpoint's folder.</param>
 /// <param name="TrialHash">Hash of the trial that wrote the checkpoint.</param>
-[GenerateSerializer, Immutable]
-public sealed record TrialOrigin(
-    [property: Id(0)] int Trial,
-    [property: Id(1)] string Checkpoint,
-    [property: Id(2)] int Step,
-    [property: Id(3)] string TrialHash,
-    [property: Id(4)] string StateSha256
-);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record TrialOrigin(int Trial, string Checkpoint, int Step, string TrialHash, string StateSha256);
 
 /// <summary>The report that a trial returns to the coordinator.</summary>
 /// <param name="Proposals">Saved checkpoints that the sweep hasn't recorded yet, oldest first.</param>
 /// <param name="Revision">A number that changes whenever the trial changes.</param>
 /// <param name="FirstEpoch">See <see cref="TrialState.FirstEpoch"/>.</param>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialReport(
-    [property: Id(0)] int Run,
-    [property: Id(1)] TrialPhase Phase,
-    [property: Id(2)] string Reason,
-    [property: Id(3)] uint Epoch,
-    [property: Id(4)] int Step,
-    [property: Id(5)] Dictionary<string, double> Metrics,
-    [property: Id(6)] IReadOnlyList<string> Devices,
-    [property: Id(7)] IReadOnlyList<CheckpointEntry> Proposals,
-    [property: Id(8)] long Revision,
-    [property: Id(12)] uint FirstEpoch = 0
+    int Run,
+    TrialPhase Phase,
+    string Reason,
+    uint Epoch,
+    int Step,
+    Dictionary<string, double> Metrics,
+    IReadOnlyList<string> Devices,
+    IReadOnlyList<CheckpointEntry> Proposals,
+    long Revision,
+    uint FirstEpoch = 0
 )
 {
     /// <summary>Stands for the report of a trial that hasn't reported yet.</summary>
     internal static readonly TrialReport None = new(0, TrialPhase.Queued, "", 0, 0, [], [], [], 0);
 
     /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
-    [Id(9)]
     public DateTimeOffset? StartedAt { get; init; }
 
     /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
-    [Id(10)]
     public DateTimeOffset? EndedAt { get; init; }
 
     /// <summary>Why the trial waits, for example for devices or because a disk is full. Empty if it isn't waiting.</summary>
-    [Id(11)]
     public string Waiting { get; init; } = "";
 
     /// <summary>True if <see cref="Waiting"/> names a problem, such as a full disk. False if the trial only waits for its turn.</summary>
-    [Id(350)]
     public bool HasProblem { get; init; }
 
-    [Id(13)]
     public TrialConflict Conflict { get; init; }
 
     /// <summary>
     /// The steps that the trial didn't train in this run, because it reused the results of an earlier trial. Null if there are none.
     /// </summary>
-    [Id(320)]
     public ReusedSteps? Reused { get; init; }
 
     /// <inheritdoc cref="TrialState.Remark"/>
-    [Id(321)]
     public string? Remark { get; init; }
 
     /// <summary>Time that the trial has spent in each state until now.</summary>
-    [Id(360)]
     public TrialTimes? Times { get; init; }
 
     internal static TrialReport Create(TrialState state, TrialStatus status, TrialMetrics metrics, TrialTimes times) =>

@@ -4,80 +4,62 @@ using DivCo.Protocol.V1;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>The stored state of a trial (its record). Each decision is saved here before the trial carries it out.</summary>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialState
 {
-    [Id(0)]
     public TrialOrder? Order { get; init; }
 
-    [Id(1)]
     public TrialPhase Phase { get; init; } = TrialPhase.Queued;
 
     /// <summary>Why the trial is in this phase, as shown to users.</summary>
-    [Id(2)]
     public string Reason { get; init; } = "";
 
-    [Id(3)]
     public Lease? Lease { get; init; }
 
     /// <summary>The workers that train the trial, and the training state from which they started.</summary>
-    [Id(4)]
     public QuorumState Quorum { get; init; } = new();
 
     /// <summary>Saved checkpoints that the sweep hasn't recorded yet, oldest first.</summary>
-    [Id(5)]
     public IReadOnlyList<CheckpointEntry> Proposals { get; init; } = [];
 
     /// <summary>Trace context of the span that the run began with. Null if it isn't traced.</summary>
-    [Id(6)]
     public string? Trace { get; init; }
 
     /// <summary>Events of the trial, oldest first. See <see cref="TrialEvents"/>.</summary>
-    [Id(7)]
     public IReadOnlyList<TrialEvent> Events { get; init; } = [];
 
     /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
-    [Id(8)]
     public DateTimeOffset? StartedAt { get; init; }
 
     /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
-    [Id(9)]
     public DateTimeOffset? EndedAt { get; init; }
 
     /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
-    [Id(12)]
     public uint FirstEpoch { get; init; }
 
     /// <summary>The steps that the trial didn't train, because it reused the results of an earlier trial. Null if there are none.</summary>
-    [Id(320)]
     public ReusedSteps? Reused { get; init; }
 
     /// <summary>
     /// The checkpoint from which the trial continues after it has reused steps of an
     /// earlier trial. Null if it reused none, or if the checkpoint is also one of its own.
     /// </summary>
-    [Id(321)]
     public CheckpointEntry? Start { get; init; }
 
     /// <summary>Why the trial repeats the training of an earlier one, or that its result differs from it. Null if there is nothing to say.</summary>
-    [Id(322)]
     public string? Remark { get; init; }
 
     /// <summary>Time that the trial had spent in each state when this record was written. Null until the record is first written.</summary>
-    [Id(360)]
     public TrialTimes? Times { get; init; }
 
     /// <summary>
     /// True if the trial has lost its devices since its last checkpoint. It then gets new devices before trials that haven't started.
     /// </summary>
-    [Id(370)]
     public bool WasInterrupted { get; init; }
 
-    [Id(371)]
     public ServerCrashes Crashes { get; init; } = new();
 
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
-    [Id(372)]
     public string? MakesRoomFor { get; init; }
 
     /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced. The trial's origin stays.</summary>
@@ -95,8 +77,8 @@ public sealed record TrialState
 /// <summary>
 /// Steps that a trial reused from an earlier trial. Both have the same settings and data, and the devices compute equal results bit for bit.
 /// </summary>
-[GenerateSerializer, Immutable]
-public sealed record ReusedSteps([property: Id(0)] string TrialId, [property: Id(1)] int Steps);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record ReusedSteps(string TrialId, int Steps);
 
 /// <summary>The phases of a trial.</summary>
 public enum TrialPhase

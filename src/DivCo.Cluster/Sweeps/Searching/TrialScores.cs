@@ -8,8 +8,8 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>
 /// Values of the metrics that the sweep optimizes, at one checkpoint of a trial. They're in the order in which the spec lists the metrics.
 /// </summary>
-[GenerateSerializer, Immutable]
-public sealed record StepValues([property: Id(0)] int Step, [property: Id(1)] IReadOnlyList<double> Values);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record StepValues(int Step, IReadOnlyList<double> Values);
 
 /// <summary>
 /// The scores by which the search and the stopping rules compare trials. Lower

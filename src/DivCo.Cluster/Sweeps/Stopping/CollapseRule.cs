@@ -119,14 +119,8 @@ internal static class CollapseRule
 /// can't be told from negatives; at 1, they always can. Null if the trial has no contrastive term.
 /// </param>
 /// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
-[GenerateSerializer, Immutable]
-public sealed record CollapseMetrics(
-    [property: Id(0)] int Step,
-    [property: Id(1)] double? Variance,
-    [property: Id(2)] double? LossD,
-    [property: Id(3)] double? Margin,
-    [property: Id(4)] string? NotFinite
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
 {
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
     {

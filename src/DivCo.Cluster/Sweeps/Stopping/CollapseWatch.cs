@@ -9,23 +9,19 @@ namespace DivCo.Cluster.Sweeps;
 /// so far. These metrics don't depend on the number of workers, so a trial that is run again gets the same
 /// result. Three checkpoints in a row must show a collapse, because the losses of a single step are too noisy.
 /// </summary>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CollapseWatch
 {
     /// <summary>Metrics of the latest checkpoints, oldest first.</summary>
-    [Id(0)]
     public IReadOnlyList<CollapseMetrics> Window { get; init; } = [];
 
     /// <summary>Largest sample variance so far.</summary>
-    [Id(1)]
     public double BestVariance { get; init; }
 
     /// <summary>Largest contrastive margin so far. At most 1.</summary>
-    [Id(2)]
     public double BestMargin { get; init; }
 
     /// <summary>The first collapse that was found. Null if there is none so far.</summary>
-    [Id(3)]
     public CollapseFinding? Found { get; init; }
 
     /// <summary>Adds new checkpoints, and skips those that were added before. After the first collapse, nothing is added any more.</summary>
@@ -99,9 +95,5 @@ public sealed record CollapseWatch
 }
 
 /// <summary>A collapse and the metrics that show it.</summary>
-[GenerateSerializer, Immutable]
-public sealed record CollapseFinding(
-    [property: Id(0)] int Step,
-    [property: Id(1)] string Reason,
-    [property: Id(2)] Dictionary<string, double> Evidence
-);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record CollapseFinding(int Step, string Reason, Dictionary<string, double> Evidence);

@@ -8,15 +8,13 @@ namespace DivCo.Cluster.Trials;
 /// <summary>SHA-256 hashes of the images that one server has for a trial.</summary>
 /// <param name="Train">Hash of the training images.</param>
 /// <param name="Test">Hash of the test images. Null if there are none, or if the trial isn't evaluated.</param>
-[GenerateSerializer, Immutable]
-public sealed record TrialData([property: Id(0)] string Train, [property: Id(1)] string? Test)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record TrialData(string Train, string? Test)
 {
     /// <summary>For a folder of images: the size to which they are resized. Null for other data sets.</summary>
-    [Id(2)]
     public int? LoadSize { get; init; }
 
     /// <summary>For a folder of images: true if only the central square of each image is used. Null for other data sets.</summary>
-    [Id(3)]
     public bool? Crop { get; init; }
 
     /// <summary>Reads the images and returns their hashes. Null if the trial can't train on them; the trial itself then reports the reason.</summary>

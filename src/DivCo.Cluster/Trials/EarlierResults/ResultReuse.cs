@@ -322,12 +322,8 @@ internal sealed record TrainedTrial(
 /// <summary>Values that one of a sweep's rules needs from every trial.</summary>
 /// <param name="Rule">The rule as a sweep file names it.</param>
 /// <param name="Steps">The steps at which the rule decides, in order. Null for all steps at which a trial computes the metrics.</param>
-[GenerateSerializer, Immutable]
-public sealed record NeededValues(
-    [property: Id(0)] string Rule,
-    [property: Id(1)] IReadOnlyList<string> Metrics,
-    [property: Id(2)] IReadOnlyList<int>? Steps
-);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record NeededValues(string Rule, IReadOnlyList<string> Metrics, IReadOnlyList<int>? Steps);
 
 /// <param name="Found">The results to reuse. Null if there are none.</param>
 /// <param name="Remark">Why the trial takes less than users would expect. Null if it doesn't.</param>

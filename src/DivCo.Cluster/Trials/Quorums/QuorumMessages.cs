@@ -11,12 +11,8 @@ namespace DivCo.Cluster.Trials;
 /// </param>
 /// <param name="Updates">Number of updates since the start of training. Each training step has one or more, depending on the task.</param>
 /// <param name="Sha256">SHA-256 of the weights, optimizer moments, running statistics and counters. Empty if the trial doesn't know it yet.</param>
-[GenerateSerializer, Immutable]
-public sealed record QuorumCommit(
-    [property: Id(0)] uint Epoch,
-    [property: Id(1)] long Updates,
-    [property: Id(2)] string Sha256
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record QuorumCommit(uint Epoch, long Updates, string Sha256)
 {
     /// <summary>The untrained state, which every worker can create by itself.</summary>
     public static readonly QuorumCommit Beginning = new(0, 0, "");
@@ -33,8 +29,8 @@ public sealed record QuorumCommit(
 
 /// <summary>A command from the trial to one worker. It may arrive late, twice or never.</summary>
 /// <param name="Member">The device that the command is for. If the device's silo has restarted since, the worker refuses the command.</param>
-[GenerateSerializer, Immutable]
-public abstract record QuorumCommand([property: Id(0)] Device Member, [property: Id(1)] uint Epoch);
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public abstract record QuorumCommand(Device Member, uint Epoch);
 
 /// <summary>Command to stop training. With its answer, the worker promises to make no more updates for earlier quorum epochs.</summary>
 [GenerateSerializer, Immutable]
@@ -43,19 +39,13 @@ public sealed record Halt(Device Member, uint Epoch) : QuorumCommand(Member, Epo
 /// <summary>Command to copy or load the training state from which the quorum starts, and then to wait.</summary>
 /// <param name="Members">The members of the quorum, in ordinal order of their ids. A member's index is its rank.</param>
 /// <param name="Rank">Rank of the worker. -1 if the worker isn't a member of the quorum and only lets the members copy its state.</param>
-[GenerateSerializer, Immutable]
-public sealed record Prepare(
-    Device Member,
-    uint Epoch,
-    [property: Id(0)] IReadOnlyList<Device> Members,
-    [property: Id(1)] int Rank,
-    [property: Id(2)] QuorumSource Source
-) : QuorumCommand(Member, Epoch)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record Prepare(Device Member, uint Epoch, IReadOnlyList<Device> Members, int Rank, QuorumSource Source)
+    : QuorumCommand(Member, Epoch)
 {
     /// <summary>
     /// True if this worker is the quorum's only member. It then trains as soon as it has the state, without waiting for <see cref="Trials.Go"/>.
     /// </summary>
-    [Id(230)]
     public bool StartsWithoutGo { get; init; }
 }
 
@@ -72,12 +62,8 @@ public sealed record RequestStop(Device Member, uint Epoch) : QuorumCommand(Memb
 
 /// <summary>The training state from which a quorum starts: the state of a worker, a checkpoint, or the untrained state.</summary>
 /// <param name="Commit">The last update in this state. All members must have this state before they train.</param>
-[GenerateSerializer, Immutable]
-public sealed record QuorumSource(
-    [property: Id(0)] Device? Member,
-    [property: Id(1)] CheckpointEntry? Checkpoint,
-    [property: Id(2)] QuorumCommit Commit
-)
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record QuorumSource(Device? Member, CheckpointEntry? Checkpoint, QuorumCommit Commit)
 {
     public static readonly QuorumSource Beginning = new(null, null, QuorumCommit.Beginning);
 
@@ -107,28 +93,26 @@ public sealed record QuorumSource(
 /// </param>
 /// <param name="Leaving">True if the worker's silo is shutting down, so that the next quorum forms without this worker.</param>
 /// <param name="LostPeer">Device id of the peer that the worker can't reach any more, in phase <see cref="QuorumMemberPhase.PeerLost"/>.</param>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record QuorumReport(
-    [property: Id(0)] string Incarnation,
-    [property: Id(1)] uint Promised,
-    [property: Id(2)] QuorumMemberPhase Phase,
-    [property: Id(3)] QuorumCommit? Commit,
-    [property: Id(4)] bool Leaving,
-    [property: Id(5)] string? LostPeer,
-    [property: Id(6)] string Reason
+    string Incarnation,
+    uint Promised,
+    QuorumMemberPhase Phase,
+    QuorumCommit? Commit,
+    bool Leaving,
+    string? LostPeer,
+    string Reason
 )
 {
     /// <summary>
     /// Why the worker can't write its output, for example because the disk is full. Training
     /// pauses until it can; this doesn't count as a failure. Null if there is no such problem.
     /// </summary>
-    [Id(8)]
     public Obstacle? Obstacle { get; init; }
 
     /// <summary>
     /// Number of updates that the worker has finished so far. Unlike <see cref="Commit"/>, it also changes while the worker trains.
     /// </summary>
-    [Id(9)]
     public long Updates { get; init; }
 
     /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates, which changes all the time.</summary>

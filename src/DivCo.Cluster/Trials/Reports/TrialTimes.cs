@@ -4,44 +4,35 @@ using DivCo.Cluster.Storage;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>Time that a trial has spent in each state, over all its runs. The time between two runs doesn't count.</summary>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialTimes
 {
     /// <summary>True if some time is missing, because the trial's record was lost.</summary>
-    [Id(0)]
     public bool IsPartial { get; init; }
 
     /// <summary>The trial's time was counted up to this moment.</summary>
-    [Id(1)]
     public required DateTimeOffset Until { get; init; }
 
     /// <summary>Time that the trial waited for devices.</summary>
-    [Id(2)]
     public TimeSpan Queued { get; init; }
 
     /// <summary>
     /// Time in which the trial had devices, but the workers were still connecting, loading their state or waiting for more workers.
     /// </summary>
-    [Id(3)]
     public TimeSpan Preparing { get; init; }
 
-    [Id(4)]
     public TimeSpan Training { get; init; }
 
     /// <summary>Time spent on repeating steps that were lost with a worker.</summary>
-    [Id(5)]
     public TimeSpan Repeating { get; init; }
 
     /// <summary>Time in which the trial had devices, but a problem with the disk or Redis kept it from training.</summary>
-    [Id(6)]
     public TimeSpan Blocked { get; init; }
 
     /// <summary>Time of each leased device, added up.</summary>
-    [Id(7)]
     public TimeSpan DeviceTime { get; init; }
 
     /// <summary>The highest step that the trial has reported. While the trial trains lower steps, it's repeating lost work.</summary>
-    [Id(8)]
     public int Furthest { get; init; }
 
     /// <summary>Starts to count a trial's time.</summary>

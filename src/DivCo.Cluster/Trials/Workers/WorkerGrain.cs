@@ -51,17 +51,16 @@ public interface IWorkerGrain : IGrainWithStringKey
 
 /// <summary>A trial's right to use a device, and the spec to train.</summary>
 /// <param name="LeaseToken">Token of the trial's lease. If two trials want the device, the one with the higher token gets it.</param>
-[GenerateSerializer, Immutable]
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record WorkerTicket(
-    [property: Id(0)] string TrialId,
-    [property: Id(1)] string TrialHash,
-    [property: Id(2)] TrialSpec Trial,
-    [property: Id(3)] Resources Resources,
-    [property: Id(4)] long LeaseToken
+    string TrialId,
+    string TrialHash,
+    TrialSpec Trial,
+    Resources Resources,
+    long LeaseToken
 )
 {
     /// <summary>Trace context of the span that started the trial's run. Null if it isn't traced.</summary>
-    [Id(5)]
     public string? Trace { get; init; }
 
     /// <summary>
