@@ -140,7 +140,10 @@ internal static class SweepPlan
             Trials = TrialList
                 .From(state.Trials)
                 .With([trial with { Checkpoints = ledger, Values = MergeValues(state.Spec!, trial.Values, ledger) }]),
-            CheckpointsToDelete = [.. state.CheckpointsToDelete.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name)))],
+            CheckpointsToDelete =
+            [
+                .. state.CheckpointsToDelete.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name))),
+            ],
         };
     }
 
@@ -232,7 +235,9 @@ internal static class SweepPlan
     {
         var trials = TrialList.From(state.Trials);
         var drawn =
-            state.RequestedTrials.Count > 0 || trials.Count - trials.AddedByUserCount < total ? TrialSearch.DrawNext(state) : null;
+            state.RequestedTrials.Count > 0 || trials.Count - trials.AddedByUserCount < total
+                ? TrialSearch.DrawNext(state)
+                : null;
         if ((found is null ? drawn : TrialAdoption.Adopt(state, found, drawn)) is not { } trial)
         {
             return null;

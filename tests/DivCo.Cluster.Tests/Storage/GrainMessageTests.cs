@@ -15,11 +15,15 @@ public sealed class GrainMessageTests
     public void Every_field_of_every_message_reaches_another_server()
     {
         var product = typeof(TrialState).Assembly;
-        using var services = new ServiceCollection().AddSerializer(builder => builder.AddAssembly(product)).BuildServiceProvider();
+        using var services = new ServiceCollection()
+            .AddSerializer(builder => builder.AddAssembly(product))
+            .BuildServiceProvider();
         var serializer = services.GetRequiredService<Serializer>();
         var messages = product
             .GetTypes()
-            .Where(type => type.IsDefined(typeof(GenerateSerializerAttribute)) && type is { IsClass: true, IsAbstract: false })
+            .Where(type =>
+                type.IsDefined(typeof(GenerateSerializerAttribute)) && type is { IsClass: true, IsAbstract: false }
+            )
             .Where(type => type.GetMethod("<Clone>$") is not null)
             .ToList();
         Assert.Contains(typeof(TrialState), messages);
@@ -64,7 +68,9 @@ public sealed class GrainMessageTests
 
         if (type.IsAssignableTo(typeof(IEnumerable)) || type.IsAssignableTo(typeof(IMessage)))
         {
-            return Activator.CreateInstance(type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(type.GenericTypeArguments) : type)!;
+            return Activator.CreateInstance(
+                type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(type.GenericTypeArguments) : type
+            )!;
         }
 
         var message = RuntimeHelpers.GetUninitializedObject(type);
