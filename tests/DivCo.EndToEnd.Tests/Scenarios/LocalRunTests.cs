@@ -6,6 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class LocalRunTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task An_interrupted_run_saves_a_checkpoint_and_later_reaches_the_hash_of_an_undisturbed_run()
     {
         await using var scenario = new Scenario();

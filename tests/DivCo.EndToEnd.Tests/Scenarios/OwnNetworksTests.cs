@@ -18,6 +18,7 @@ public sealed class OwnNetworksTests
     );
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task They_are_sent_to_the_servers_survive_a_kill_with_the_same_hash_and_are_exported_as_state_dicts()
     {
         await using var scenario = new Scenario();

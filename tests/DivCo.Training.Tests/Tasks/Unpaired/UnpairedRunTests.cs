@@ -21,6 +21,7 @@ public sealed class UnpairedRunTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void On_sneakers_and_boots_the_cycle_loss_falls() =>
         CheckThatCycleLossFalls(nameof(Terms.DivCo), Reconstruction.CrossCycle);
 
