@@ -81,7 +81,11 @@ public sealed class LostRedisTests
         var resumed = await going.WaitForCheckpoint(last.Step + 20);
         Assert.True(resumed.Status.TimeSpent.IsPartial, $"{resumed}");
         Assert.True(resumed.Status.Trials[0].Checkpoint.Epoch > last.Epoch, $"{resumed}");
-        Assert.Equal(last, LastCheckpoint(scenario, "going", upTo: last.Epoch));
+        Assert.Contains(
+            $"step-{last.Step:D6}-e{last.Epoch}",
+            resumed.Status.Trials[0].Reason,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -182,12 +186,11 @@ public sealed class LostRedisTests
         });
 
     /// <summary>Returns the newest checkpoint on disk of a sweep's first trial.</summary>
-    private static (int Step, int Epoch) LastCheckpoint(Scenario scenario, string sweep, int upTo = int.MaxValue) =>
+    private static (int Step, int Epoch) LastCheckpoint(Scenario scenario, string sweep) =>
         Directory
             .GetDirectories(Path.Combine(scenario.Results, "_simulated", sweep, "trials", "0", "checkpoints"), "step-*")
             .Select(folder => Path.GetFileName(folder).Split('-'))
             .Select(name => (Step: int.Parse(name[1], null), Epoch: int.Parse(name[2][1..], null)))
-            .Where(checkpoint => checkpoint.Epoch <= upTo)
             .Max();
 
     private static Sweep WithoutRevisions(Sweep sweep)
