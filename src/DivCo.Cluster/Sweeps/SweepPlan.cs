@@ -246,7 +246,9 @@ internal static class SweepPlan
         return state with
         {
             Trials = trials.With([trial with { Resolved = Resolve(state.Spec!, trial) }]),
-            RequestedTrials = ReferenceEquals(trial, drawn) ? [.. state.RequestedTrials.Skip(1)] : state.RequestedTrials,
+            RequestedTrials = ReferenceEquals(trial, drawn)
+                ? [.. state.RequestedTrials.Skip(1)]
+                : state.RequestedTrials,
         };
     }
 
