@@ -494,6 +494,7 @@ internal static class SweepPlan
         || before.Halt != after.Halt
         || before.Collapse != after.Collapse
         || before.MayStartOver != after.MayStartOver
+        || before.Report.Conflict != after.Report.Conflict
         || before.FirstEpoch != after.FirstEpoch
         || !before.Checkpoints.Select(entry => entry.Name).SequenceEqual(after.Checkpoints.Select(entry => entry.Name))
         // A checkpoint may get more metrics after it was reported.
