@@ -36,6 +36,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     /// <summary>Schedules that violated an invariant until a bug was fixed.</summary>
     [Theory]
     [InlineData(4649)] // a quorum from an old record went on under the epoch of a later one
+    [InlineData(9567)] // an old record waited for workers to halt that had already gone on in that epoch
     [InlineData(3737)] // halted workers served another trial, and then ignored the command to halt
     public void A_schedule_of_the_past_keeps_the_invariants(int schedule) =>
         Assert.Null(Search(Mistake.None, schedule, 1));

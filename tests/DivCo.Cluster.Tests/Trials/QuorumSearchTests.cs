@@ -110,7 +110,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
                 Mutation = (Mutation)mutation,
             }
         );
-        var result = StateSearch.Walks(model, seed: 1, walks: 4_000, length: 120);
+        var result = StateSearch.Walks(model, seed: 1, walks: 20_000, length: 120);
 
         output.WriteLine($"{result.States} states\n{result.CounterExample}");
         Assert.NotNull(result.CounterExample);

@@ -31,10 +31,12 @@ internal static class QuorumLifecycle
         return state.Phase switch
         {
             QuorumPhase.Idle => Begin(QuorumCause.First, state, view, "prepares its workers"),
-            // A worker that has halted for this epoch and then served another trial ignores a second Halt of the same epoch.
+            // A worker ignores a second Halt of one epoch. It may have served another trial since the first, or the record may be old.
             QuorumPhase.Halting
-                when view.Leased.Any(device => view.FindReport(device, state.Epoch)?.Phase == QuorumMemberPhase.Idle) =>
-                Begin(QuorumCause.Lost, state, view, state.Reason, state.LeftOut),
+                when view.Leased.Any(device =>
+                    view.FindReport(device, state.Epoch)?.Phase
+                        is not (null or QuorumMemberPhase.Halting or QuorumMemberPhase.Halted)
+                ) => Begin(QuorumCause.Lost, state, view, state.Reason, state.LeftOut),
             QuorumPhase.Halting => QuorumFormation.Next(state, view, wanted, timeouts),
             QuorumPhase.Syncing => Sync(state, view, timeouts),
             QuorumPhase.Running => Run(state, view, wanted, timeouts),
