@@ -21,7 +21,7 @@ spec:
     evaluation: {every: 20000, samples: 1000, images_per_step: 100}
     # As in the released code, which compares the features of BicycleGAN's encoder.
     encoder: vae
-    extra_code: true
+    extra_code: false
     contrast_every: 1
     feature_norm: false
     tau: 1

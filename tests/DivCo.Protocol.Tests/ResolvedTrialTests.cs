@@ -11,7 +11,6 @@ public sealed class ResolvedTrialTests
     [
         "contrastive_reduction",
         "encoder_head",
-        "extra_code",
         "feature_norm",
         "model.feature_dim",
         "negatives",
@@ -75,6 +74,24 @@ public sealed class ResolvedTrialTests
         Assert.Equal((2.0, 4, 0.3, 0.001), (divco.LambdaContra, divco.Negatives, divco.Tau, divco.Radius));
         var none = Resolve(spec, ("objective", Value.ForString("none")), ("lambda_contra", Value.ForNumber(2)));
         Assert.False(none.HasLambdaContra || none.HasNegatives || none.HasTau || none.HasRadius);
+    }
+
+    [Fact]
+    public void Every_objective_has_an_extra_code_unless_it_is_turned_off_or_there_are_no_latents()
+    {
+        var spec = SweepDefaults.Apply(
+            Specs.Of(
+                """
+                {"name": "s", "parameters": {"model.latent_dim": {"values": [0, 8]}}, "trial": {"task": "paired", "objective": "none", "model": {"architecture": "pix2pix"}}}
+                """
+            )
+        );
+        Assert.False(Resolve(spec, ("model.latent_dim", Value.ForNumber(0))).ExtraCode);
+        Assert.True(Resolve(spec, ("model.latent_dim", Value.ForNumber(8))).ExtraCode);
+
+        spec.Trial.ExtraCode = false;
+        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.False(Resolve(spec, ("model.latent_dim", Value.ForNumber(8))).ExtraCode);
     }
 
     [Fact]

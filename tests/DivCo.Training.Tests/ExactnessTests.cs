@@ -58,13 +58,13 @@ public sealed class ExactnessTests
     }
 
     [Fact]
-    public void The_state_is_the_same_if_some_steps_and_shards_have_no_contrastive_term()
+    public void The_state_is_the_same_if_some_steps_have_no_contrastive_term()
     {
         var config = TestTrials.Config(8, 1) with { Steps = 3, ContrastEvery = 12 };
         var alone = Train(config, 1);
         Assert.All((int[])[2, 3], workers => Assert.Equal(alone, Train(config, workers)));
         Assert.Equal(alone, Train(config, 3, ActivationMemory.OneShard));
-        Assert.NotEqual(alone, Train(config with { ContrastEvery = 4 }, 1));
+        Assert.NotEqual(alone, Train(config with { ContrastEvery = 2 }, 1));
     }
 
     /// <summary>A new objective gets this test without being listed anywhere.</summary>

@@ -5,11 +5,13 @@ namespace DivCo.Training.Tests;
 /// <summary>The weights of an objective's terms. Null for a term that the objective doesn't have.</summary>
 public sealed record Terms(double? Contra = null, double? Ms = null, double? Z = null, bool ExtraCode = false)
 {
-    public static readonly Terms None = new();
+    public static readonly Terms None = new(ExtraCode: true);
     public static readonly Terms DivCo = new(Contra: 0.7);
-    public static readonly Terms ModeSeeking = new(Ms: 0.6);
-    public static readonly Terms LatentRegression = new(Z: 0.5);
+    public static readonly Terms ModeSeeking = None with { Ms = 0.6 };
+    public static readonly Terms LatentRegression = None with { Z = 0.5 };
     public static readonly Terms DivCoWithExtraCode = DivCo with { ExtraCode = true };
+    public static readonly Terms NoneWithoutExtraCode = new();
+    public static readonly Terms BaselinesWithoutExtraCode = new(Ms: 0.6, Z: 0.5);
     public static readonly Terms DivCoAndModeSeeking = DivCo with { Ms = 0.6 };
     public static readonly Terms DivCoAndLatentRegression = DivCo with { Z = 0.5 };
     public static readonly Terms ModeSeekingAndLatentRegression = ModeSeeking with { Z = 0.5 };

@@ -51,15 +51,14 @@ internal static class TestTrials
         };
 
     /// <summary>
-    /// Returns whether the contrastive term uses a sample. It uses about one sample in <c>contrast_every</c>. All samples of a trial have
-    /// consecutive numbers. If n numbers in a data shard are multiples of <c>contrast_every</c>, the term uses the first n samples of that shard.
+    /// Returns whether the contrastive term uses a sample. It uses about one sample in <c>contrast_every</c>. Each data shard gives its samples
+    /// consecutive numbers. If n numbers of a step are multiples of <c>contrast_every</c>, the term uses the first n samples of the shard.
     /// </summary>
     public static bool IsContrasted(TrainingConfig config, int step, int sample)
     {
         var samples = config.BatchSize / config.DataShards;
-        var first = (step * config.BatchSize) + (sample / samples * samples);
         return sample % samples
-            < Enumerable.Range(first, samples).Count(condition => condition % config.ContrastEvery == 0);
+            < Enumerable.Range(step * samples, samples).Count(condition => condition % config.ContrastEvery == 0);
     }
 
     /// <summary>Returns the trial with other terms in the generator's loss.</summary>

@@ -151,7 +151,7 @@ public sealed record TrainingConfig
         "extra_code",
         "Let the discriminator also judge an image with another random latent, besides the query.",
         Default = true,
-        When = nameof(FieldConditions.ContrastiveTerm)
+        When = nameof(FieldConditions.Latents)
     )]
     public required bool ExtraCode { get; init; }
 

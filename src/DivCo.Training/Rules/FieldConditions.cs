@@ -17,6 +17,12 @@ internal static class FieldConditions
         "isn't used without the contrastive term; remove it, or use objective: divco, or another objective with lambda_contra above 0"
     );
 
+    public static readonly FieldCondition Latents = new(
+        "with model.latent_dim above 0",
+        trial => trial.Model is not { HasLatentDim: true, LatentDim: 0 },
+        "isn't used with model.latent_dim: 0, because a condition then has only one image; remove it"
+    );
+
     public static readonly FieldCondition LinearSchedule = new(
         "with optimizer.schedule: linear",
         trial => trial.Optimizer?.Schedule == "linear",

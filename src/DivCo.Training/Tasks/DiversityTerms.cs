@@ -38,7 +38,8 @@ internal sealed class DiversityTerms : IDisposable
             where objective.Name != ContrastiveLoss.Name && weights.ContainsKey(objective.Name)
             select (objective, (DiversityTerm)TrialSettings.Read(objective.Term, config.Spec), weights[objective.Name]),
         ];
-        HasSecondCode = Contrast is null || SummedTerms.Any(term => term.Objective.ComparesCodes) || config.ExtraCode;
+        var needed = SummedTerms.Any(term => term.Objective.ComparesCodes) ? SecondCode.Compared : SecondCode.None;
+        SecondCode = config.ExtraCode ? SecondCode.Judged : needed;
     }
 
     /// <summary>The contrastive term, the only one that compares feature vectors. Null if the trial doesn't use it.</summary>
@@ -47,12 +48,8 @@ internal sealed class DiversityTerms : IDisposable
     /// <summary>The terms that are computed from sums over all samples, with their weights.</summary>
     public IReadOnlyList<(ObjectiveAttribute Objective, DiversityTerm Term, double Weight)> SummedTerms { get; }
 
-    /// <summary>
-    /// True if each sample has a second random latent, independent of its first one (the query). The discriminator sees the images of both, and some
-    /// terms compare them. Without the contrastive term, samples always have a second latent, so that the results of different objectives can be
-    /// compared. With the contrastive term, samples have a second latent only if another term needs it, or if <c>extra_code</c> is set.
-    /// </summary>
-    public bool HasSecondCode { get; }
+    /// <summary>Samples have a second latent if <c>extra_code</c> is set, or if a term needs it.</summary>
+    public SecondCode SecondCode { get; }
 
     /// <summary>True if a term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);

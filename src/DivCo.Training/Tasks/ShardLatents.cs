@@ -10,8 +10,7 @@ namespace DivCo.Training.Tasks;
 /// the query, and negatives, which are far from it. <see cref="LatentRows"/> defines the order of the latents.
 /// </summary>
 /// <param name="contrasts">True if the trial has the contrastive term, so that samples need positives and negatives.</param>
-/// <param name="hasSecondCode">True if each sample has a second latent, independent of its query.</param>
-internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool contrasts, bool hasSecondCode)
+internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool contrasts, SecondCode secondCode)
 {
     private readonly LatentAugmentation _augmentation = new(config.Seed, config.Radius);
     private readonly PhiloxStream _secondCodes = new(config.Seed, StreamPurpose.SecondCode);
@@ -25,26 +24,14 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
     public bool HoldsQueries(int shard) => grid.NegativeOf(shard) == 0;
 
     /// <summary>Returns which latents a shard has in one step, and their order.</summary>
-    /// <remarks>
-    /// With <c>contrast_every: n</c>, only one in n samples has a positive and negatives. All samples are numbered from the start of the trial. If k
-    /// of the numbers in a slice are divisible by n, the first k samples of the slice get a positive and negatives. Batches are shuffled, so each
-    /// condition is sometimes one of the first.
-    /// </remarks>
     public LatentRows RowsAt(int step, int shard)
     {
-        var first = ((long)step * config.BatchSize) + (grid.SliceOf(shard) * Samples);
-        var contrasted = contrasts ? (int)(MultiplesBelow(first + Samples) - MultiplesBelow(first)) : 0;
         var holdsQueries = HoldsQueries(shard);
-        return new LatentRows(Samples, contrasted, _negatives, holdsQueries, hasSecondCode && holdsQueries);
+        return new(Samples, ContrastedAt(step), _negatives, holdsQueries, holdsQueries ? secondCode : SecondCode.None);
     }
 
     /// <summary>Returns the weight of the contrastive term in a step. <see cref="GanUpdate.ContrastShare"/> explains it.</summary>
-    public double ContrastShareAt(int step)
-    {
-        var first = (long)step * config.BatchSize;
-        var contrasted = MultiplesBelow(first + config.BatchSize) - MultiplesBelow(first);
-        return contrasts ? (double)contrasted * config.ContrastEvery / config.BatchSize : 0;
-    }
+    public double ContrastShareAt(int step) => (double)ContrastedAt(step) * config.ContrastEvery / Samples;
 
     /// <summary>Draws the latents of a shard, [rows, latent dim].</summary>
     /// <param name="rows">The result of <see cref="RowsAt"/> for this step.</param>
@@ -125,8 +112,30 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
             all.AddRange(Enumerable.Range(first, count).Select(sample => new SampleRow(sample, number)));
     }
 
-    /// <summary>Returns how many numbers from 0 to <paramref name="end"/> - 1 are multiples of <c>contrast_every</c>.</summary>
-    private long MultiplesBelow(long end) => (end + config.ContrastEvery - 1) / config.ContrastEvery;
+    /// <summary>Returns how many samples of each slice have a positive and negatives in a step. They are the first samples of the slice.</summary>
+    /// <remarks>
+    /// With <c>contrast_every: n</c>, each slice numbers its samples from the start of the trial, and counts the multiples of n. So all slices do the
+    /// extra work in the same steps, and no worker waits for another. Batches are shuffled, so each condition is sometimes one of the first.
+    /// </remarks>
+    private int ContrastedAt(int step)
+    {
+        return contrasts ? (int)(MultiplesBefore(step + 1L) - MultiplesBefore(step)) : 0;
+
+        long MultiplesBefore(long end) => ((end * Samples) + config.ContrastEvery - 1) / config.ContrastEvery;
+    }
+}
+
+/// <summary>The use of a sample's second code: another random latent, independent of the sample's query.</summary>
+internal enum SecondCode
+{
+    /// <summary>Samples have no second code.</summary>
+    None,
+
+    /// <summary>A loss term compares its image with the query's image, but discriminators don't see it.</summary>
+    Compared,
+
+    /// <summary>Discriminators see its image too.</summary>
+    Judged,
 }
 
 /// <summary>Identifies one latent of a sample. Everything that is computed from this latent, such as its image, has the same identity.</summary>
@@ -144,16 +153,17 @@ internal readonly record struct SampleRow(int Sample, int Number)
 
 /// <summary>
 /// The order of a shard's latents and of everything computed from them, with one row for each latent. First come the queries, then the positives, the
-/// first negative of each sample, the second negative of each sample and so on, and finally the second codes. A second code is another random latent
-/// of a sample, independent of its query. If negatives are split over several shards, the additional shards hold only negatives.
+/// first negative of each sample, the second negative of each sample and so on, and finally the second codes. If negatives are split over several
+/// shards, the additional shards hold only negatives.
 /// </summary>
 /// <param name="Samples">Number of samples in the slice of the batch.</param>
 /// <param name="Contrasted">Number of samples that have a positive and negatives. They are the first samples of the slice.</param>
 /// <param name="Negatives">Number of negatives in this shard for each sample that has a positive.</param>
 /// <param name="HoldsQueries">True if the shard holds queries and positives.</param>
-/// <param name="HasSecondCodes">True if each sample has a second code.</param>
-internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bool HoldsQueries, bool HasSecondCodes)
+internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bool HoldsQueries, SecondCode Second)
 {
+    public bool HasSecondCodes => Second != SecondCode.None;
+
     /// <summary>Number of latents in the shard.</summary>
     public int Count => Others + (HoldsQueries ? Samples : 0) + (HasSecondCodes ? Samples : 0);
 
@@ -179,18 +189,18 @@ internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bo
 
     public Tensor Queries(Tensor rows) => rows.narrow(0, 0, Samples);
 
-    /// <summary>Selects the rows of the second codes. Only valid if <see cref="HasSecondCodes"/> is true.</summary>
-    public Tensor SecondCodes(Tensor rows) => rows.narrow(0, Count - Samples, Samples);
+    /// <summary>Selects the rows of the queries (code 0) or of the second codes (code 1), which must exist.</summary>
+    public Tensor Code(Tensor rows, int code) => rows.narrow(0, code * (Count - Samples), Samples);
 
-    /// <summary>Selects the rows that discriminators see: the rows of the queries and then, if there are any, those of the second codes.</summary>
+    /// <summary>Selects the rows that discriminators see: the rows of the queries and then, if they judge them, those of the second codes.</summary>
     public Tensor DiscriminatorRows(Tensor rows)
     {
-        if (!HasSecondCodes)
+        if (Second != SecondCode.Judged)
         {
             return Queries(rows);
         }
 
-        return Count == 2 * Samples ? rows : cat([Queries(rows), SecondCodes(rows)]);
+        return Count == 2 * Samples ? rows : cat([Queries(rows), Code(rows, 1)]);
     }
 
     /// <summary>

@@ -39,7 +39,7 @@ internal sealed class ClassConditionalTask : GanTask
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
         _sampler = new ShardedSampler(config.Seed, dataset.Count, config.BatchSize);
         _terms = new DiversityTerms(config);
-        _latents = new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.HasSecondCode);
+        _latents = new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode);
         _networks = new ClassConditionalNetworks(config, _terms, dataset, device, type ?? float32);
         _augmentations = new AugmentationStream(config.Seed);
         _discriminatorAugmentation = config.Augment ? new DiscriminatorAugmentation(config.Seed) : null;
@@ -171,10 +171,13 @@ internal sealed class ClassConditionalTask : GanTask
             var all = _latents.SamplesOf(_latents.RowsAt(step, shard), shard);
             IReadOnlyList<SampleRow> rows = purpose switch
             {
-                StreamPurpose.RealDropout => [.. all.Where(row => row.Number == SampleRow.Query)],
-                StreamPurpose.FakeDropout =>
+                StreamPurpose.FakeDropout when _config.ExtraCode =>
                 [
                     .. all.Where(row => row.Number is SampleRow.Query or SampleRow.SecondCode),
+                ],
+                StreamPurpose.RealDropout or StreamPurpose.FakeDropout =>
+                [
+                    .. all.Where(row => row.Number == SampleRow.Query),
                 ],
                 _ => all,
             };

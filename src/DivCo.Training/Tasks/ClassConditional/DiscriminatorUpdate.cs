@@ -59,7 +59,7 @@ internal sealed class DiscriminatorUpdate(
             [.. new[] { realStatistics, fakeStatistics }.OfType<FlatTensors>()]
         );
 
-        Tensor Judged(Tensor samples) => LatentRows.Repeat(samples, tensors.Rows.HasSecondCodes ? 2 : 1);
+        Tensor Judged(Tensor samples) => LatentRows.Repeat(samples, config.ExtraCode ? 2 : 1);
 
         static Tensor Count(Tensor logits) => Layers.Number(logits, logits.shape[0]);
     }

@@ -83,7 +83,7 @@ internal sealed class GeneratorUpdate(
 
     public override LossTerm? SliceTerm(Tensor statistics, Tensor rows)
     {
-        using var blocks = TorchSharp.ScalarExtensionMethods.ToScalar(terms.HasSecondCode ? 2 : 1);
+        using var blocks = TorchSharp.ScalarExtensionMethods.ToScalar(terms.SecondCode == SecondCode.Judged ? 2 : 1);
         return terms.Contrast?.CreateTerm(rows, queries: statistics[Judged].div(blocks));
     }
 
@@ -96,11 +96,10 @@ internal sealed class GeneratorUpdate(
             Layers.Number(logits, logits.shape[0]),
         ]);
         var codes = rows.DiscriminatorRows(tensors.Latents);
-        Tensor? images = null;
         var sums = terms.Sums(
             new ShardSamples(
                 codes,
-                code => (Half(images ??= rows.DiscriminatorRows(tensors.Images), code), Half(codes, code)),
+                code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
                 () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged), codes)
             )
         );
@@ -111,8 +110,6 @@ internal sealed class GeneratorUpdate(
             sums,
         ];
         return parts.OfType<Tensor>().ToArray() is [var only] ? only : cat([.. parts.OfType<Tensor>()]);
-
-        Tensor Half(Tensor judgedRows, int half) => judgedRows.narrow(0, half * rows.Samples, rows.Samples);
     }
 
     /// <summary>Returns the features that the contrastive term compares, [rows, C, H, W].</summary>

@@ -16,13 +16,15 @@ public static class TrialNetworkCheck
     {
         var (model, condition) = (config.Model, DatasetCatalog.ConditionShape(config, dataRoot));
         var hasOneRow = config.BatchSize == config.DataShards;
+        using var terms = new DiversityTerms(config);
+        var hasOneLatent = terms.SecondCode == SecondCode.None && (terms.Contrast is null || config.ContrastEvery > 1);
         var errors = new List<string>();
         if (model.Generator is { } generator)
         {
             Check(() =>
             {
                 _ = new ExportedGenerator(generator, model, condition, ComputeDevice.Cpu);
-                if (hasOneRow && config.Terms.Count == 0)
+                if (hasOneRow && hasOneLatent)
                 {
                     TryOneRow("generator", generator);
                 }

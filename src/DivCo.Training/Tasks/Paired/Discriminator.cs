@@ -36,7 +36,7 @@ internal sealed class AdversarialTerms(PairedNetworks networks, AdversarialLoss 
     }
 
     /// <summary>Adds the terms of pix2pix's only discriminator, which sees each condition together with its image.</summary>
-    /// <param name="judged">Generated images, [samples, C, H, W], or [2 * samples, C, H, W] if each sample has a second latent.</param>
+    /// <param name="judged">Generated images, [samples, C, H, W], or [2 * samples, C, H, W] with <c>extra_code</c>.</param>
     public void AddPix2Pix(ShardImages images, Tensor judged, ShardSums sums) =>
         Add(
             networks.Discriminator,

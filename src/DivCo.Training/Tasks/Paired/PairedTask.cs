@@ -32,7 +32,7 @@ internal sealed class PairedTask : GanTask
             config,
             _networks,
             pairs,
-            new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.HasSecondCode),
+            new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode),
             Grid,
             Inputs
         );

@@ -62,9 +62,7 @@ internal sealed class PairedUpdate(
         return new ShardOutput(statistics?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
 
         (Tensor Images, Tensor Latents) Code(int code) =>
-            code == 0
-                ? (order.Queries(images.Random), order.Queries(images.Codes))
-                : (order.SecondCodes(images.Random), order.SecondCodes(images.Codes));
+            (order.Code(images.Random, code), order.Code(images.Codes, code));
 
         // Estimates the latents of the images. The encoder's parameters are constants here, so the encoder gets no gradient.
         Tensor Found() =>

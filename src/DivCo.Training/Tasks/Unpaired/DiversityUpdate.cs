@@ -175,12 +175,10 @@ internal sealed class DiversitySums(
             terms.Sums(
                 new ShardSamples(
                     latents,
-                    code => (Code(images[(int)domain], code), Code(latents, code)),
+                    code => (order.Code(images[(int)domain], code), order.Code(latents, code)),
                     () => (EstimateLatents(domain, order.Queries(images[(int)domain])), order.Queries(latents))
                 )
             )!;
-
-        Tensor Code(Tensor rows, int code) => code == 0 ? order.Queries(rows) : Others(rows, order);
     }
 
     /// <summary>
@@ -212,12 +210,15 @@ internal sealed class DiversitySums(
     }
 
     /// <summary>
-    /// Returns the sum of the generator's adversarial losses on two images of each sample: the image of the query and the one selected by
-    /// <see cref="Others"/>.
+    /// Returns the sum of the generator's adversarial losses on the images of the queries and of the second codes. If discriminators don't see
+    /// second codes, the first negatives take their place, as in DivCo's released code. They are random latents too.
     /// </summary>
     private Tensor AdversarialLossSum(Domain domain, Tensor images, LatentRows order)
     {
-        var rows = cat([order.Queries(images), Others(images, order)]);
+        var rows =
+            order.Second != SecondCode.Judged && order.Contrasted > 0
+                ? cat([order.Queries(images), images.narrow(0, 2 * order.Samples, order.Samples)])
+                : order.DiscriminatorRows(images);
         return MultiScaleLoss.Sum(
             networks.Discriminators.ForwardRandom(domain, networks.DiscriminatorParameters.Constants, rows),
             adversarial.Generator
@@ -227,11 +228,4 @@ internal sealed class DiversitySums(
     /// <summary>Estimates the latents of the images that were generated with the queries.</summary>
     private Tensor EstimateLatents(Domain domain, Tensor queries) =>
         AttributeEncoder.Forward(networks.AttributeEncoderParameters!.Constants, domain, queries).Mean;
-
-    /// <summary>
-    /// Selects a second row of each sample, which the discriminators see in addition to the query's row. If there are second codes, selects their
-    /// rows. If not, selects the rows of the first negatives, which are random latents too.
-    /// </summary>
-    private static Tensor Others(Tensor rows, LatentRows order) =>
-        order.HasSecondCodes ? order.SecondCodes(rows) : rows.narrow(0, 2 * order.Samples, order.Samples);
 }

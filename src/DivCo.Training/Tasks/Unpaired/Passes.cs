@@ -14,13 +14,13 @@ internal sealed class ShardCodes(
     InputFeed feed
 )
 {
-    private readonly ShardLatents _latents = new(
+    private readonly ShardLatents _latents = new(config, grid, terms.Contrast is not null, SecondCodeOf(config, terms));
+    private readonly ShardLatents _random = new(
         config,
         grid,
-        terms.Contrast is not null,
-        HasSecondCode(config, terms)
+        contrasts: false,
+        SecondCodeOf(config, terms) == SecondCode.Judged ? SecondCode.Judged : SecondCode.None
     );
-    private readonly ShardLatents _random = new(config, grid, contrasts: false, HasSecondCode(config, terms));
 
     /// <inheritdoc cref="GanUpdate.ContrastShare"/>
     public double ContrastShare => _latents.ContrastShareAt(feed.Step);
@@ -29,8 +29,8 @@ internal sealed class ShardCodes(
     public LatentRows RowsOf(int shard) => _latents.RowsAt(feed.Step, shard);
 
     /// <summary>
-    /// Returns the queries of a shard, followed by the second codes if there are any. <see cref="All"/> contains the same latents. Only valid for
-    /// shards that hold queries.
+    /// Returns the queries of a shard, followed by the second codes if discriminators judge them. <see cref="All"/> contains the same latents.
+    /// Only valid for shards that hold queries.
     /// </summary>
     /// <returns>[samples, latent dim], or [2 * samples, latent dim] with second codes.</returns>
     public Tensor Random(int shard) => Filled(_random, shard);
@@ -40,11 +40,11 @@ internal sealed class ShardCodes(
     public Tensor All(int shard) => Filled(_latents, shard);
 
     /// <summary>
-    /// Returns true if samples need a second code for the discriminators or for a loss term. If not, every sample has negatives, and the
-    /// discriminators see the first negative, which is a random latent too.
+    /// Returns the use of second codes. With the contrastive term, the generator is judged on two images of each sample. Without <c>extra_code</c>,
+    /// the second image is the first negative. If some samples have no negatives, a second code takes its place.
     /// </summary>
-    private static bool HasSecondCode(TrainingConfig config, DiversityTerms terms) =>
-        terms.HasSecondCode || config.ContrastEvery > 1;
+    private static SecondCode SecondCodeOf(TrainingConfig config, DiversityTerms terms) =>
+        config.ContrastEvery > 1 ? SecondCode.Judged : terms.SecondCode;
 
     private Tensor Filled(ShardLatents latents, int shard) =>
         feed.GetOrCreate((latents, shard), step => [latents.Draw(latents.RowsAt(step, shard), step, shard).Tensor])[0]

@@ -27,6 +27,8 @@ public sealed class GradientTests
             { 2, 2, Norm.Batch, nameof(Terms.DivCo) },
             { 2, 2, Norm.Batch, nameof(Terms.None) },
             { 4, 1, Norm.None, nameof(Terms.None) },
+            { 2, 1, Norm.Batch, nameof(Terms.NoneWithoutExtraCode) },
+            { 2, 1, Norm.Batch, nameof(Terms.BaselinesWithoutExtraCode) },
             { 1, 1, Norm.None, nameof(Terms.ModeSeeking) },
             { 4, 1, Norm.Batch, nameof(Terms.ModeSeeking) },
             { 4, 1, Norm.None, nameof(Terms.LatentRegression) },
@@ -62,7 +64,7 @@ public sealed class GradientTests
 
     [Theory]
     [InlineData(1, 1, 4, nameof(Terms.DivCo))]
-    [InlineData(4, 1, 4, nameof(Terms.DivCoWithExtraCode))]
+    [InlineData(4, 1, 3, nameof(Terms.DivCoWithExtraCode))]
     [InlineData(1, 1, 3, nameof(Terms.All))]
     [InlineData(2, 5, 4, nameof(Terms.DivCo))]
     public void Some_of_the_conditions_are_contrasted_and_count_for_all(
@@ -113,9 +115,9 @@ public sealed class GradientTests
     }
 
     [Fact]
-    public void Every_placement_gives_the_same_bits_where_some_shards_contrast_nothing()
+    public void Every_placement_gives_the_same_bits_where_shards_are_smaller_than_contrast_every()
     {
-        var config = TestTrials.Config(8, 1, Norm.Batch) with { ContrastEvery = 4 };
+        var config = TestTrials.Config(8, 1, Norm.Batch) with { ContrastEvery = Step };
         var alone = Sums(config);
         Assert.Contains("loss_contra", alone[1].Losses);
         Assert.All((int[])[2, 3, 8], workers => Assert.All(AllSums(config, workers), rank => SameBits(alone, rank)));

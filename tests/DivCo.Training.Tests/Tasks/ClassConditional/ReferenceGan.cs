@@ -61,7 +61,7 @@ internal sealed class ReferenceGan(
                 if (k == 0)
                 {
                     logits.Add(Logits(Judged(trunk)));
-                    images.Add(Judged(generated));
+                    images.Add(generated);
                     found.Add(RegressesLatents ? Found(Judged(trunk)) : trunk);
                 }
             }
@@ -80,8 +80,7 @@ internal sealed class ReferenceGan(
         {
             using var small = 1e-5.ToScalar();
             var ratio =
-                (Half(cat(images), 1) - Half(cat(images), 0)).to(float64).abs().mean()
-                / (Half(codes, 1) - Half(codes, 0)).to(float64).abs().mean();
+                Apart(images) / Apart(Enumerable.Range(0, config.DataShards).Select(slice => Latents(slice, 0)));
             terms.Add("loss_ms", (Terms.Of(config).Ms!.Value, ratio.add(small, one).reciprocal()));
         }
 
@@ -92,9 +91,12 @@ internal sealed class ReferenceGan(
 
         return terms;
 
-        // The generator makes two images for each sample: one from the query's latent, and one from
-        // a second latent. In each data shard, the images from the queries' latents come first.
-        Tensor Half(Tensor rows, int half) => rows.unflatten(0, [config.DataShards, 2, Samples]).select(1, half);
+        // In each data shard, the rows of the queries come first, and those of the second latents last.
+        Tensor Apart(IEnumerable<Tensor> shards) =>
+            cat([.. shards.Select(rows => rows.narrow(0, -Samples, Samples) - rows.narrow(0, 0, Samples))])
+                .to(float64)
+                .abs()
+                .mean();
     }
 
     public Tensor GeneratorLoss()
@@ -116,7 +118,7 @@ internal sealed class ReferenceGan(
 
     private bool RegressesLatents => Terms.Of(config).Z is not null;
 
-    private bool HasSecondCode => !Contrasts || SeeksModes || config.ExtraCode;
+    private bool HasSecondCode => SeeksModes || config.ExtraCode;
 
     private int ContrastBlocks(int k) => (config.Negatives / config.NegativeShards) + (k == 0 ? 2 : 0);
 
@@ -124,10 +126,10 @@ internal sealed class ReferenceGan(
 
     /// <summary>
     /// Selects those images of a data shard that the discriminator gets. The images from the queries'
-    /// latents are at the start. If the samples have second latents, the images from these are at the end.
+    /// latents are at the start. With <c>extra_code</c>, it also gets the images from the second latents, which are at the end.
     /// </summary>
     private Tensor Judged(Tensor rows) =>
-        HasSecondCode
+        config.ExtraCode
             ? cat([rows.narrow(0, 0, Samples), rows.narrow(0, rows.shape[0] - Samples, Samples)])
             : rows.narrow(0, 0, Samples);
 

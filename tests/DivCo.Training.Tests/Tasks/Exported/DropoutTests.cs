@@ -27,7 +27,7 @@ public sealed class DropoutTests
         {
             var config = TestTrials.Config(data, negatives);
             var grid = new ShardGrid(data, negatives);
-            var latents = new ShardLatents(config, grid, contrasts: true, hasSecondCode: false);
+            var latents = new ShardLatents(config, grid, contrasts: true, SecondCode.None);
             var masks = new Dictionary<SampleRow, string>();
             for (var shard = 0; shard < data * negatives; shard++)
             {

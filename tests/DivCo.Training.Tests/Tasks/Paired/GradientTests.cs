@@ -26,6 +26,7 @@ public sealed class GradientTests
             { 2, 1, nameof(Terms.ModeSeeking), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
             { 4, 1, nameof(Terms.LatentRegression), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
             { 2, 2, nameof(Terms.All), PairedArchitecture.BicycleGan, PairedEncoder.Vae },
+            { 2, 1, nameof(Terms.BaselinesWithoutExtraCode), PairedArchitecture.BicycleGan, PairedEncoder.Vae },
             { 1, 1, nameof(Terms.None), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
             { 2, 1, nameof(Terms.ModeSeeking), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
             { 2, 2, nameof(Terms.DivCo), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
@@ -47,7 +48,7 @@ public sealed class GradientTests
 
     [Theory]
     [InlineData(1, nameof(Terms.DivCoWithExtraCode), PairedArchitecture.BicycleGan, PairedEncoder.Vae)]
-    [InlineData(4, nameof(Terms.DivCo), PairedArchitecture.Pix2Pix, PairedEncoder.Generator)]
+    [InlineData(2, nameof(Terms.DivCo), PairedArchitecture.Pix2Pix, PairedEncoder.Generator)]
     public void Some_of_the_conditions_are_contrasted_and_count_for_all(
         int data,
         string terms,
@@ -65,7 +66,7 @@ public sealed class GradientTests
     [Fact]
     public void Without_a_latent_pix2pix_is_deterministic() =>
         Check(
-            PairedTrials.Config(2, 1).With(PairedArchitecture.Pix2Pix).With(Terms.None) with
+            PairedTrials.Config(2, 1).With(PairedArchitecture.Pix2Pix).With(Terms.NoneWithoutExtraCode) with
             {
                 Model = PairedTrials.Config().Model with { LatentDim = 0 },
             },

@@ -98,7 +98,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
         var (inputs, targets) = Batch(0);
         var codes = Codes();
         var fakes = _generator.Forward(_parameters, inputs.repeat(codes.shape[0] / config.BatchSize, 1, 1, 1), codes);
-        var judged = cat([inputs.repeat(HasSecondCode ? 2 : 1, 1, 1, 1), Judged(fakes)], 1);
+        var judged = cat([inputs.repeat(config.ExtraCode ? 2 : 1, 1, 1, 1), Judged(fakes)], 1);
         var adversarial = Squares(_discriminator.Forward(Frozen, judged), 1);
         var distance = (fakes.narrow(0, 0, config.BatchSize) - targets).abs().mean();
         var (alone, losses) = Diversity(fakes, codes);
@@ -151,9 +151,9 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
 
     private bool Contrasts => Terms.Of(config).Contra is not null;
 
-    private bool HasSecondCode => !Contrasts || Terms.Of(config).Ms is not null || config.ExtraCode;
+    private bool HasSecondCode => Terms.Of(config).Ms is not null || config.ExtraCode;
 
-    private Tensor Judged(Tensor images) => HasSecondCode ? cat([Query(images), Second(images)], 0) : Query(images);
+    private Tensor Judged(Tensor images) => config.ExtraCode ? cat([Query(images), Second(images)], 0) : Query(images);
 
     private Tensor Query(Tensor rows) => rows.narrow(0, 0, config.BatchSize);
 

@@ -45,7 +45,7 @@ public sealed class GradientTests
 
     [Theory]
     [InlineData(nameof(Terms.DivCo))]
-    [InlineData(nameof(Terms.None))]
+    [InlineData(nameof(Terms.NoneWithoutExtraCode))]
     [Trait("speed", "slow")]
     public void Gradients_are_right_with_a_cycle(string terms) => Check(UnpairedTrials.Cycle(2, 1, terms));
 

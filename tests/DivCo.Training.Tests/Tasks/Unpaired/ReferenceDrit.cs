@@ -137,9 +137,10 @@ internal sealed class ReferenceDrit
     private Dictionary<string, Tensor> Diversity(Tensor contentA, Tensor contentB)
     {
         var (query, blocks) = (Query(), ContrastCodes().ToArray());
-        var second = RandomCodes().ElementAtOrDefault(1) ?? blocks[2];
+        var second = SecondCode();
+        var takesNegative = !_config.ExtraCode && Terms.Of(_config).Contra is not null;
         var adversarial = zeros([], _type);
-        foreach (var code in new[] { query, second })
+        foreach (var code in takesNegative ? [query, blocks[2]] : RandomCodes())
         {
             adversarial = Sum(adversarial, Multi("discriminator_a2", _networks.Generate("a", contentB, code), true));
             adversarial = Sum(adversarial, Multi("discriminator_b2", _networks.Generate("b", contentA, code), true));
@@ -264,17 +265,13 @@ internal sealed class ReferenceDrit
 
     private Tensor Query() => Latents((augmentation, sample, latent) => augmentation.DrawQuery(_step, sample, latent));
 
-    private IEnumerable<Tensor> RandomCodes()
+    private Tensor SecondCode()
     {
-        yield return Query();
-        if (Terms.Of(_config).Contra is null || Terms.Of(_config).Ms is not null || _config.ExtraCode)
-        {
-            var stream = new PhiloxStream(_config.Seed, StreamPurpose.SecondCode);
-            yield return Latents(
-                (_, sample, latent) => LatentAugmentation.DrawNormals(stream, _step, sample, 0, latent)
-            );
-        }
+        var stream = new PhiloxStream(_config.Seed, StreamPurpose.SecondCode);
+        return Latents((_, sample, latent) => LatentAugmentation.DrawNormals(stream, _step, sample, 0, latent));
     }
+
+    private IEnumerable<Tensor> RandomCodes() => _config.ExtraCode ? [Query(), SecondCode()] : [Query()];
 
     private IEnumerable<Tensor> ContrastCodes()
     {

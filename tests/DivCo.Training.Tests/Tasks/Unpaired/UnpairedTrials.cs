@@ -16,6 +16,7 @@ internal static class UnpairedTrials
         {
             Task = "unpaired",
             Terms = Terms.Named(terms).OfTrial,
+            ExtraCode = Terms.Named(terms).ExtraCode,
             Model = new ModelConfig
             {
                 ImageSize = 32,
