@@ -53,6 +53,20 @@ internal sealed class Scenario : IAsyncDisposable
     /// <summary>All processes of the scenario, including those started by its commands.</summary>
     public MarkedProcesses Processes => _processes;
 
+    /// <summary>What the null GPUs of all processes have logged so far.</summary>
+    public NullGpuLog GpuLog => NullGpuLog.Read(Environment["NULLGPU_LOG"]);
+
+    /// <summary>Gives null GPUs to all processes that start from now on. Skips the test if this machine can't have them.</summary>
+    public void UseNullGpus(int count)
+    {
+        Assert.SkipWhen(NullGpus.Missing is not null, NullGpus.Missing ?? "");
+        var log = Directory.CreateDirectory(Path.Combine(Folder, "null-gpu")).FullName;
+        foreach (var (name, value) in NullGpus.Variables(count, log))
+        {
+            Environment[name] = value;
+        }
+    }
+
     /// <summary>Writes a file into the scenario's folder and returns its path.</summary>
     public string Write(string name, string text)
     {

@@ -41,6 +41,7 @@ internal static class Python
                 {
                     ["PYTHONPATH"] = Path.Combine(AppContext.BaseDirectory, "Python"),
                     ["OMP_NUM_THREADS"] = "1",
+                    ["LD_PRELOAD"] = "", // PyTorch for CPUs can't run on null GPUs
                 },
             }
         )!;

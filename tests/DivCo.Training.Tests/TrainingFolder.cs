@@ -30,7 +30,8 @@ internal sealed class TrainingFolder : IDisposable
 
     public Dataset Data { get; init; } = TestTrials.Modes;
 
-    public ComputeDevice Device { get; init; } = ComputeDevice.Cpu;
+    /// <summary>Returns the device of a rank.</summary>
+    public Func<int, ComputeDevice> DeviceOf { get; init; } = _ => ComputeDevice.Cpu;
 
     /// <summary>The hub through which the ranks exchange sums. Null creates one for each run.</summary>
     public ExchangeHub? Hub { get; init; }
@@ -49,7 +50,7 @@ internal sealed class TrainingFolder : IDisposable
                     workers,
                     communicator =>
                     {
-                        using var replica = Replica(config, resumeFrom);
+                        using var replica = Replica(config, resumeFrom, communicator.Rank);
                         return TrainingLoop.Run(
                             Rank(replica, communicator) with
                             {
@@ -69,9 +70,9 @@ internal sealed class TrainingFolder : IDisposable
         );
 
     /// <summary>Returns a new replica, with the state of a checkpoint or the initial state.</summary>
-    public TrainingReplica Replica(TrainingConfig config, string? checkpoint = null)
+    public TrainingReplica Replica(TrainingConfig config, string? checkpoint = null, int rank = 0)
     {
-        var replica = new TrainingReplica(config, Data, Device);
+        var replica = new TrainingReplica(config, Data, DeviceOf(rank));
         if (checkpoint is not null)
         {
             replica.Load(Checkpoints, checkpoint, TrialHash);

@@ -23,9 +23,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
         return new ComputeDevice(new Device(DeviceType.CPU, -1), TorchRuntime.HardwareClass);
     });
 
-    [ThreadStatic]
-    private static long _reads;
-
     /// <summary>One thread of this machine's CPU.</summary>
     public static ComputeDevice Cpu => _cpu.Value;
 
@@ -66,9 +63,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     }
 
     public string HardwareClass => hardwareClass;
-
-    /// <summary>Number of reads from a device by the calling thread. Each one waits for the GPU, so a step should have few.</summary>
-    internal static long Reads => _reads;
 
     internal Device Device => device;
 
@@ -187,16 +181,10 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
         where T : unmanaged => Upload(host.Tensor);
 
     /// <param name="host">A tensor in host memory. For the CPU, it is returned unchanged.</param>
-    internal Tensor Upload(Tensor host) =>
-        device.type switch
-        {
-            DeviceType.CPU => host,
-            DeviceType.CUDA => Pin(host).to(device, non_blocking: true),
-            _ => host.to(device),
-        };
+    internal Tensor Upload(Tensor host) => IsCpu ? host : Pin(host).to(device, non_blocking: true);
 
-    /// <summary>Moves a host tensor to pinned memory, from which a GPU can copy while the thread continues. Returns it unchanged for other devices.</summary>
-    internal Tensor Pin(Tensor host) => device.type == DeviceType.CUDA ? host.pin_memory() : host;
+    /// <summary>Moves a host tensor to pinned memory, from which a GPU can copy while the thread continues. Returns it unchanged for the CPU.</summary>
+    internal Tensor Pin(Tensor host) => IsCpu ? host : host.pin_memory();
 
     /// <summary>Returns an object that copies tensors to the host during training. Null if the device doesn't support that.</summary>
     internal GpuDownload? OpenDownload() => DownloadsBeside ? new GpuDownload(this, device.index) : null;
@@ -223,7 +211,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     internal static void Read<T>(Tensor tensor, Span<T> destination)
         where T : unmanaged
     {
-        _reads++;
         PrecisionScope.CountRead();
         using var scope = NewDisposeScope();
         var host = tensor.detach().to(DeviceType.CPU).contiguous();

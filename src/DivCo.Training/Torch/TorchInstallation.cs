@@ -234,8 +234,8 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
 
     /// <summary>
     /// Returns the functions of libtorch that TorchSharp's library calls for trainings, evaluations and exports. We recorded them with
-    /// <c>LD_DEBUG=bindings</c> while trainings, evaluations and exports ran on a CPU and on libtorch's lazy device, which tests use in place of a
-    /// GPU. <c>pin_memory</c> was added by hand, because only GPUs need it.
+    /// <c>LD_DEBUG=bindings</c> while trainings, evaluations and exports ran on a CPU.
+    /// <c>pin_memory</c> was added by hand, because only GPUs need it.
     /// </summary>
     internal static IEnumerable<string> RequiredFunctions()
     {

@@ -11,7 +11,7 @@ public sealed class InputFeedTests
     [Fact]
     public void A_step_doesn_t_wait_while_inputs_of_the_next_one_are_filled()
     {
-        using var feed = new InputFeed(LazyDevice.Device);
+        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         using var isSlow = new ManualResetEventSlim();
         using var mayGoOn = new ManualResetEventSlim();
         feed.Begin(0);
@@ -43,7 +43,7 @@ public sealed class InputFeedTests
     [Fact]
     public void Inputs_of_another_step_are_filled_anew()
     {
-        using var feed = new InputFeed(LazyDevice.Device);
+        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         foreach (var step in (int[])[0, 1, 7, 3, 3])
         {
             using var scope = NewDisposeScope();
@@ -56,7 +56,7 @@ public sealed class InputFeedTests
     [Fact]
     public void An_input_is_uploaded_once_a_step_and_outlives_those_who_dispose_of_it()
     {
-        using var feed = new InputFeed(LazyDevice.Device);
+        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         foreach (var step in (int[])[4, 5])
         {
             feed.Begin(step);
@@ -116,7 +116,7 @@ public sealed class InputFeedTests
     [Fact]
     public void An_input_may_have_another_size_in_each_step()
     {
-        using var feed = new InputFeed(LazyDevice.Device);
+        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         foreach (var step in (int[])[1, 2, 3, 4])
         {
             using var scope = NewDisposeScope();
@@ -131,7 +131,7 @@ public sealed class InputFeedTests
     [Fact]
     public void A_failure_to_fill_an_input_is_thrown_in_the_step_that_needs_it()
     {
-        using var feed = new InputFeed(LazyDevice.Device);
+        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         feed.Begin(0);
         Take();
         feed.Begin(1);

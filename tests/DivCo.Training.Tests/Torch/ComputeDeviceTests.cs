@@ -1,6 +1,4 @@
 using System.Runtime.InteropServices;
-using DivCo.Collectives;
-using DivCo.Collectives.Exchange;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
@@ -12,106 +10,10 @@ using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Torch;
 
-/// <summary>
-/// Tests of training on a device other than the CPU. The training must access the
-/// device only through <see cref="ComputeDevice"/>, and no more often than necessary.
-/// </summary>
+/// <summary>Tests of what makes a training fit for GPUs, as far as a CPU can show it. The others are in the folder OnNullGpu.</summary>
 [Trait("speed", "slow")]
 public sealed class ComputeDeviceTests(ITestOutputHelper output)
 {
-    /// <summary>Devices of one process exchange tensors directly. With a scripted kill, their sums go through the host, as between processes.</summary>
-    [Theory]
-    [InlineData(1, 1, 1, false, 2)]
-    [InlineData(2, 2, 2, true, 1)]
-    public void A_training_has_the_same_bits_on_another_device(
-        int data,
-        int negatives,
-        int workers,
-        bool throughHost,
-        int steps
-    )
-    {
-        var config = TestTrials.Config(data, negatives, Norm.Instance).With(Terms.All) with
-        {
-            Steps = steps,
-            Negatives = 4,
-            BatchSize = 4,
-        };
-        Assert.Equal(
-            Train(config, TestTrials.Modes, ComputeDevice.Cpu).StateHash,
-            Train(config, TestTrials.Modes, LazyDevice.Device, workers, throughHost).StateHash
-        );
-
-        // The training also generated pictures and metrics. It must never read from the device while it
-        // holds the lock for the precision, because that would block trials with a different precision.
-        Assert.Equal(0, PrecisionScope.ReadsWhileHeld);
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public void Three_workers_with_sharded_negatives_have_the_same_bits_on_another_device() =>
-        A_training_has_the_same_bits_on_another_device(data: 4, negatives: 2, workers: 3, throughHost: false, steps: 1);
-
-    [Fact]
-    public void A_paired_training_has_the_same_bits_on_another_device()
-    {
-        var config = PairedTrials.Config() with { Steps = 1 };
-        Assert.Equal(
-            Train(config, PairedTrials.Waves, ComputeDevice.Cpu).StateHash,
-            Train(config, PairedTrials.Waves, LazyDevice.Device).StateHash
-        );
-    }
-
-    /// <summary>The lazy device rounds linear layers differently from the CPU, and Adam's first steps amplify the difference.</summary>
-    [Fact(Explicit = true)]
-    public void An_unpaired_training_has_nearly_the_same_losses_on_another_device()
-    {
-        var config = UnpairedTrials.Config(2) with { Steps = 1 };
-        var expected = Train(config, UnpairedTrials.Waves, ComputeDevice.Cpu).Reports[^1].Metrics;
-        var actual = Train(config, UnpairedTrials.Waves, LazyDevice.Device).Reports[^1].Metrics;
-        Assert.All(expected.Where(metric => metric.Key.StartsWith("loss", StringComparison.Ordinal)), loss =>
-            Assert.Equal(loss.Value, actual[loss.Key], 1e-3 * Math.Max(1, Math.Abs(loss.Value)))
-        );
-    }
-
-    [Theory]
-    [InlineData(1, false, 0)]
-    [InlineData(2, false, 2)]
-    [InlineData(2, true, 0)]
-    [Trait("speed", "long")]
-    public void An_update_waits_for_its_device_only_where_ranks_talk_through_the_host(
-        int workers,
-        bool beside,
-        int reads
-    )
-    {
-        foreach (var (config, dataset) in Trials().Take(beside ? 1 : 3))
-        {
-            Ranks.Run(workers, communicator =>
-            {
-                using var scope = NewDisposeScope();
-                using var state = new TrainingState(
-                    TaskCatalog.Create(config, dataset, beside ? LazyDevice.Device : ComputeDevice.Cpu),
-                    config.Optimizer
-                );
-                state.Task.Begin(0);
-                foreach (var update in state.Task.Updates)
-                {
-                    var before = ComputeDevice.Reads;
-                    state.Commit(
-                        new UpdateRunner(state.Task, update, communicator, ActivationMemory.AllShards).Run(
-                            state.Updates,
-                            stop: false
-                        )
-                    );
-                    Assert.Equal(reads, ComputeDevice.Reads - before);
-                }
-
-                return 0;
-            });
-        }
-    }
-
     /// <summary>
     /// The limits are a tenth above what a step needs today. <paramref name="limit"/> and <paramref name="limitWithoutOneDnn"/> count
     /// all operators, including views and operators that call others. <paramref name="kernels"/> counts only operators that start a
@@ -281,9 +183,9 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     {
         var config = TestTrials.Config(2, norm: Norm.Instance) with { Steps = 1 };
         var half = config with { Precision = Precision.Bf16 };
-        var alone = Train(half, TestTrials.Modes, ComputeDevice.Cpu);
-        Assert.Equal(alone.StateHash, Train(half, TestTrials.Modes, ComputeDevice.Cpu, workers: 2).StateHash);
-        var exact = Train(config, TestTrials.Modes, ComputeDevice.Cpu);
+        var alone = Train(half);
+        Assert.Equal(alone.StateHash, Train(half, workers: 2).StateHash);
+        var exact = Train(config);
         Assert.NotEqual(exact.StateHash, alone.StateHash);
         Assert.All(
             exact.Reports[0].Metrics.Where(metric => metric.Key.StartsWith("loss", StringComparison.Ordinal)),
@@ -303,22 +205,9 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
             (UnpairedTrials.Config(2), UnpairedTrials.Waves),
         ];
 
-    private static TrainingFolder Train(
-        TrainingConfig config,
-        Dataset dataset,
-        ComputeDevice device,
-        int workers = 1,
-        bool throughHost = false
-    )
+    private static TrainingFolder Train(TrainingConfig config, int workers = 1)
     {
-        using var folder = new TrainingFolder
-        {
-            Data = dataset,
-            Device = device,
-            Hub = throughHost
-                ? new ExchangeHub { Kill = ScriptedKill.Parse("device=nobody,update=0,phase=before_send") }
-                : null,
-        };
+        using var folder = new TrainingFolder();
         folder.Run(config with { CheckpointEvery = config.Steps, ReportEvery = 1 }, workers);
         return folder;
     }

@@ -9,7 +9,10 @@ public sealed class DeviceNoiseTests
     [Theory]
     [InlineData(0, 0, 6)]
     [InlineData(123_456, 7, 5)]
-    public void Noise_drawn_on_a_device_equals_that_of_the_host(int step, int first, int length)
+    public void Noise_drawn_on_a_device_equals_that_of_the_host(int step, int first, int length) =>
+        AssertEqualsHost(ComputeDevice.Cpu, step, first, length);
+
+    internal static void AssertEqualsHost(ComputeDevice device, int step, int first, int length)
     {
         const ulong seed = 0xFEDC_BA98_7654_3210;
         const int samples = 40,
@@ -26,23 +29,20 @@ public sealed class DeviceNoiseTests
             );
         }
 
-        foreach (var device in (ComputeDevice[])[ComputeDevice.Cpu, LazyDevice.Device])
-        {
-            using var scope = NewDisposeScope();
-            var actual = DeviceNoise.Draw(
-                device,
-                seed,
-                StreamPurpose.ContentNoise,
-                device.From<long>([step]),
-                first,
-                samples,
-                indices,
-                length
-            );
-            Assert.Equal([indices, samples, length], actual.shape);
-            Assert.All(expected.Zip(ComputeDevice.Read<float>(actual)), pair =>
-                Assert.InRange(pair.Second, MathF.BitDecrement(pair.First), MathF.BitIncrement(pair.First))
-            );
-        }
+        using var scope = NewDisposeScope();
+        var actual = DeviceNoise.Draw(
+            device,
+            seed,
+            StreamPurpose.ContentNoise,
+            device.From<long>([step]),
+            first,
+            samples,
+            indices,
+            length
+        );
+        Assert.Equal([indices, samples, length], actual.shape);
+        Assert.All(expected.Zip(ComputeDevice.Read<float>(actual)), pair =>
+            Assert.InRange(pair.Second, MathF.BitDecrement(pair.First), MathF.BitIncrement(pair.First))
+        );
     }
 }

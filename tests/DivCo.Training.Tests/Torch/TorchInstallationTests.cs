@@ -230,10 +230,6 @@ public sealed class TorchInstallationTests : IDisposable
         Assert.Empty(called.Except(TorchInstallation.RequiredFunctions()));
     }
 
-    [Fact]
-    public void A_device_beside_the_CPU_passes_the_check_for_devices() =>
-        Assert.Null(DeviceCheck.FindFailure(LazyDevice.Device.Device));
-
     /// <summary>The tests use the included libtorch, which is in their own folder.</summary>
     [Fact]
     public void The_included_libtorch_passes_the_check_for_devices()

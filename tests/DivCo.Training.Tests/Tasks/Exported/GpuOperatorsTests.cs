@@ -1,5 +1,4 @@
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tests.Torch;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -87,7 +86,7 @@ public sealed class GpuOperatorsTests
             var archive = ExportedArchive.Read(File.OpenRead(path));
             _ = new ExportedNetwork(archive, "network", ComputeDevice.Cpu);
             var refusal = Assert.Throws<ExportedNetworkException>(() =>
-                new ExportedNetwork(archive, "network", LazyDevice.Device)
+                new ExportedNetwork(archive, "network", new ComputeDevice(META, ""))
             );
             Assert.Contains("grid_sampler", refusal.Message, StringComparison.Ordinal);
             Assert.Mentions(refusal.Message, "CPUs");

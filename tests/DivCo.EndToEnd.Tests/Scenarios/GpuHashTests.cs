@@ -1,0 +1,84 @@
+using DivCo.EndToEnd.Tests.Processes;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Tests with real servers on null GPUs: the weights depend neither on the number of GPUs and processes, nor on a kill.</summary>
+public sealed class GpuHashTests
+{
+    private const int Steps = 6;
+
+    [Fact]
+    public async Task Eight_GPUs_in_two_processes_give_the_hash_of_one_GPU_although_a_process_is_killed()
+    {
+        await using var scenario = new Scenario();
+        scenario.UseNullGpus(8);
+        await Serve(scenario, "north", first: 0, count: 4);
+        var alone = await Train(scenario, "{workers: 1}");
+
+        var south = await Serve(
+            scenario,
+            "south",
+            first: 4,
+            count: 4,
+            kill: "device=south/gpu-a4a4a4a4,update=9,phase=before_send"
+        );
+        Assert.Equal(alone, await Train(scenario, "{workers: 8, elastic: {min: 4, max: 8}}"));
+        Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
+        Assert.Equal([4, 5, 6, 7], TrainedGpus(scenario, south));
+        Assert.Empty(scenario.GpuLog.Problems);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task One_two_three_and_eight_GPUs_give_one_hash_in_one_and_in_two_processes()
+    {
+        await using var scenario = new Scenario();
+        scenario.UseNullGpus(8);
+        var hashes = new List<Hashes>();
+        var only = await Serve(scenario, "only", first: 0, count: 8);
+        foreach (var workers in new[] { 1, 2, 3, 8 })
+        {
+            hashes.Add(await Train(scenario, $"{{workers: {workers}}}"));
+        }
+
+        Assert.Equal(Enumerable.Range(0, 8), TrainedGpus(scenario, only));
+        await only.Stop();
+
+        foreach (var (first, second) in new[] { (1, 1), (2, 1), (4, 4) })
+        {
+            var north = await Serve(scenario, $"north-{first}", first: 0, count: first);
+            var south = await Serve(scenario, $"south-{first}", first, count: second);
+            hashes.Add(await Train(scenario, $"{{workers: {first + second}}}"));
+            Assert.Equal(Enumerable.Range(first, second), TrainedGpus(scenario, south));
+            await north.Stop();
+            await south.Stop();
+        }
+
+        Assert.Single(hashes.Distinct());
+        Assert.Empty(scenario.GpuLog.Problems);
+    }
+
+    private static Task<Server> Serve(Scenario scenario, string name, int first, int count, string? kill = null) =>
+        scenario.Server(
+            name,
+            kill: kill,
+            options: ["--devices", $"cuda:{string.Join(',', Enumerable.Range(first, count))}"]
+        );
+
+    private static async Task<Hashes> Train(Scenario scenario, string resources)
+    {
+        var spec = Specs
+            .Tiny(Steps, workers: 1, every: Steps)
+            .Replace("{workers: 1}", resources)
+            .Replace("{data: 4}", "{data: 4, negatives: 2}");
+        var sweep = await scenario.Submit(spec);
+        return Hashes.From(await sweep.WaitForSuccess());
+    }
+
+    private static IEnumerable<int> TrainedGpus(Scenario scenario, Server server) =>
+        scenario
+            .GpuLog.Events.Where(entry => entry.Kind == "update" && entry.Process == server.Process.Id)
+            .Select(entry => entry.Gpu)
+            .Distinct()
+            .Order();
+}

@@ -1,0 +1,165 @@
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Tests.Torch;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests.OnNullGpu;
+
+/// <summary>Tests that every kind of trial trains with libtorch for CUDA, computes what a CPU computes, and ends with one hash.</summary>
+public sealed class GpuTrainingTests : NullGpuTest
+{
+    [Theory]
+    [InlineData("batch norm", Precision.Float32)]
+    [InlineData("batch norm", Precision.Tf32)]
+    [InlineData("batch norm", Precision.Bf16)]
+    [InlineData("every option", Precision.Float32)]
+    [InlineData("every option", Precision.Bf16)]
+    [InlineData("BicycleGAN", Precision.Float32)]
+    [InlineData("BicycleGAN", Precision.Bf16)]
+    [InlineData("pix2pix", Precision.Tf32)]
+    [InlineData("cross cycle", Precision.Float32)]
+    [InlineData("cycle", Precision.Bf16)]
+    public void A_trial_has_the_losses_of_a_CPU(string trial, Precision precision)
+    {
+        var (config, data) = Trial(trial, dataShards: 1);
+        config = config with { Precision = precision };
+        var expected = Train(config, data, _ => ComputeDevice.Cpu).Reports;
+
+        // Don't use the first GPU, where whatever forgets its device would land.
+        var before = Counters(0);
+        var actual = Train(config, data, _ => Gpu(1)).Reports;
+        Assert.Equal(0, (Counters(0) - before).Launches);
+
+        // On a GPU, the learning rate is float32 and reflection padding adds in another order. Adam's first steps amplify that. In bf16, CUDA's
+        // autocast also chooses other types than the CPU's. A null GPU computes tf32 as float32.
+        var tolerance = precision == Precision.Bf16 ? 0.05 : 1e-4;
+        Assert.Equal([1, 2], actual.Select(report => report.Step));
+        foreach (var (onCpu, onGpu) in expected.Zip(actual))
+        {
+            var losses = onCpu
+                .Metrics.Where(metric => metric.Key.StartsWith("loss", StringComparison.Ordinal))
+                .ToArray();
+            Assert.NotEmpty(losses);
+            Assert.All(losses, loss =>
+                Assert.Equal(loss.Value, onGpu.Metrics[loss.Key], tolerance * Math.Max(1, Math.Abs(loss.Value)))
+            );
+        }
+
+        // The training also made pictures and metrics. A read under the precision's lock would block trials with another precision.
+        Assert.Equal(0, PrecisionScope.ReadsWhileHeld);
+    }
+
+    [Theory]
+    [InlineData("pix2pix", Precision.Float32)]
+    [InlineData("pix2pix", Precision.Bf16)]
+    [InlineData("BicycleGAN", Precision.Tf32)]
+    [InlineData("cross cycle", Precision.Tf32)]
+    [InlineData("cross cycle", Precision.Bf16)]
+    [InlineData("cycle", Precision.Float32)]
+    [Trait("speed", "long")]
+    public void A_translation_has_the_losses_of_a_CPU_in_the_other_precisions(string trial, Precision precision) =>
+        A_trial_has_the_losses_of_a_CPU(trial, precision);
+
+    [Fact]
+    public void One_two_three_and_eight_GPUs_give_one_hash()
+    {
+        var (config, data) = Trial("every option", dataShards: 4);
+        AssertOneHash(config with { NegativeShards = 2 }, data, 2, 3, 8);
+    }
+
+    [Fact]
+    public void One_and_two_GPUs_give_one_hash_for_pairs()
+    {
+        var (config, data) = Trial("BicycleGAN", dataShards: 2);
+        AssertOneHash(config, data, 2);
+    }
+
+    [Theory]
+    [InlineData("batch norm", Precision.Bf16)]
+    [InlineData("BicycleGAN", Precision.Float32)]
+    [InlineData("cross cycle", Precision.Float32)]
+    [Trait("speed", "long")]
+    public void One_two_three_and_eight_GPUs_give_one_hash_for_every_task(string trial, Precision precision)
+    {
+        var (config, data) = Trial(trial, dataShards: 4);
+        AssertOneHash(config with { BatchSize = 8, NegativeShards = 2, Precision = precision }, data, 2, 3, 8);
+    }
+
+    /// <summary>With a scripted kill, the sums go through the host, as between processes.</summary>
+    [Fact]
+    public void Sums_through_the_host_give_the_same_hash()
+    {
+        var (config, data) = Trial("batch norm", dataShards: 2);
+        var hub = new ExchangeHub { Kill = ScriptedKill.Parse("device=nobody,update=0,phase=before_send") };
+        Assert.Equal(Train(config, data, Gpu).StateHash, Train(config, data, Gpu, workers: 2, hub).StateHash);
+    }
+
+    [Fact]
+    public void Noise_drawn_on_a_GPU_equals_that_of_the_host() =>
+        DeviceNoiseTests.AssertEqualsHost(Gpu(1), step: 123_456, first: 7, length: 5);
+
+    private static void AssertOneHash(TrainingConfig config, Dataset data, params int[] workers)
+    {
+        var alone = Train(config, data, Gpu).StateHash;
+        foreach (var count in workers)
+        {
+            var before = Counters(count - 1);
+            Assert.Equal(alone, Train(config, data, Gpu, count).StateHash);
+            Assert.NotEqual(0, (Counters(count - 1) - before).PeerBytes);
+        }
+    }
+
+    private static (TrainingConfig Config, Dataset Data) Trial(string name, int dataShards)
+    {
+        var classes = TestTrials.Config(dataShards) with { Negatives = 2 };
+        var pairs = PairedTrials.Config(dataShards) with { BatchSize = 2, Negatives = 2 };
+        return name switch
+        {
+            "batch norm" => (classes, TestTrials.Modes),
+            "every option" => (
+                classes.With(Terms.All) with
+                {
+                    Model = classes.Model with { Norm = Norm.Instance, SpectralNorm = true },
+                    Optimizer = classes.Optimizer with { Average = 0.9, Schedule = LearningRateSchedule.Linear(1, 2) },
+                    R1 = 1,
+                    Augment = true,
+                },
+                TestTrials.Modes
+            ),
+            "BicycleGAN" => (pairs, PairedTrials.Waves),
+            "pix2pix" => (pairs.With(PairedArchitecture.Pix2Pix), PairedTrials.Waves),
+            "cross cycle" => (
+                UnpairedTrials.Config(dataShards) with
+                {
+                    BatchSize = 1,
+                    Negatives = 2,
+                },
+                UnpairedTrials.Waves
+            ),
+            "cycle" => (UnpairedTrials.Cycle(dataShards) with { BatchSize = 1, Negatives = 2 }, UnpairedTrials.Waves),
+            _ => throw new ArgumentOutOfRangeException(nameof(name)),
+        };
+    }
+
+    private static TrainingFolder Train(
+        TrainingConfig config,
+        Dataset data,
+        Func<int, ComputeDevice> deviceOf,
+        int workers = 1,
+        ExchangeHub? hub = null
+    )
+    {
+        using var folder = new TrainingFolder
+        {
+            Data = data,
+            DeviceOf = deviceOf,
+            Hub = hub,
+        };
+        folder.Run(config with { Steps = 2, CheckpointEvery = 2, ReportEvery = 1 }, workers);
+        return folder;
+    }
+}

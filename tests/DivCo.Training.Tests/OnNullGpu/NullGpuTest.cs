@@ -1,0 +1,87 @@
+using System.Runtime.InteropServices;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests.OnNullGpu;
+
+/// <summary>
+/// Base class of tests that use null GPUs in the test process. tests/run starts one process under tests/null-gpu/run for this namespace. The tests
+/// run one at a time, because they share the GPUs. A test fails if it leaves problems in the log.
+/// </summary>
+[Collection("null GPU")]
+[Trait("speed", "slow")]
+public abstract partial class NullGpuTest : IDisposable
+{
+    private const string Library = "libnullgpu.so";
+
+    private static readonly ComputeDevice?[] _gpus = new ComputeDevice?[8];
+    private static readonly Lock _opening = new();
+
+    private readonly string _logFolder;
+
+    protected NullGpuTest()
+    {
+        if (Environment.GetEnvironmentVariable("LD_PRELOAD")?.Contains(Library, StringComparison.Ordinal) != true)
+        {
+            Assert.Skip(
+                NullGpus.Missing ?? "needs null GPUs; use tests/run --ci, or start this program with tests/null-gpu/run"
+            );
+        }
+
+        _logFolder = Directory.CreateTempSubdirectory("divco-null-gpu-").FullName;
+        Set("log", _logFolder);
+    }
+
+    /// <summary>The log since this test began.</summary>
+    internal NullGpuLog Log => NullGpuLog.Read(_logFolder);
+
+    /// <summary>True if the test breaks CUDA's rules on purpose.</summary>
+    protected bool ExpectsProblems { get; set; }
+
+    public void Dispose()
+    {
+        Reset();
+        var problems = Log.Problems;
+        Directory.Delete(_logFolder, recursive: true);
+        GC.SuppressFinalize(this);
+        Assert.True(ExpectsProblems || problems.Count == 0, string.Join('\n', problems.Distinct().Take(10)));
+    }
+
+    /// <summary>Returns one of the eight GPUs. The first call for a GPU tests it, and that needs values.</summary>
+    protected static ComputeDevice Gpu(int number)
+    {
+        lock (_opening)
+        {
+            return _gpus[number] ??= ComputeDevice.OpenGpu(number, "Null GPU");
+        }
+    }
+
+    /// <summary>Changes a setting until the test ends, such as <c>Set("mib", "100")</c> for NULLGPU_MIB.</summary>
+    protected static void Set(string name, string value)
+    {
+        // Without values, a GPU would fail its test.
+        for (var number = 0; name == "values" && number < _gpus.Length; number++)
+        {
+            _ = Gpu(number);
+        }
+
+        SetSetting(name, value);
+    }
+
+    /// <summary>Returns the totals of a GPU since the process started.</summary>
+    internal static unsafe NullGpuCounters Counters(int gpu)
+    {
+        const int capacity = 1024;
+        var json = stackalloc byte[capacity];
+        WriteCounters(gpu, json, capacity);
+        return NullGpuLog.Parse<NullGpuCounters>(Marshal.PtrToStringUTF8((nint)json)!);
+    }
+
+    [LibraryImport(Library, EntryPoint = "nullgpu_set", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial void SetSetting(string name, string value);
+
+    [LibraryImport(Library, EntryPoint = "nullgpu_reset")]
+    private static partial void Reset();
+
+    [LibraryImport(Library, EntryPoint = "nullgpu_counters")]
+    private static unsafe partial void WriteCounters(int gpu, byte* json, nuint capacity);
+}
