@@ -201,7 +201,6 @@ internal static class DeviceLeases
         return [.. devices.Where(device => !leased.Contains(device.Id))];
     }
 
-    /// <summary>Returns the number of trials with a lease, by sweep.</summary>
     private static Dictionary<string, int> CountLeasesBySweep(DevicePoolState state) =>
         state.Leases.Keys.CountBy(WaitingTrial.SweepOf).ToDictionary();
 

@@ -90,7 +90,6 @@ public sealed record RequestedTrial(Struct Parameters, TrialOrigin? Origin = nul
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record DroppedCheckpoint(int Trial, string Name);
 
-/// <summary>The phases of a sweep.</summary>
 public enum SweepPhase
 {
     Running,

@@ -18,7 +18,6 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
 
     public int Count { get; }
 
-    /// <summary>Number of trials that users added.</summary>
     public int AddedByUserCount => _chunks.Sum(chunk => chunk.Own);
 
     /// <summary>Trials that are training, or will train as soon as they have devices.</summary>

@@ -80,7 +80,6 @@ public sealed record TrialState
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record ReusedSteps(string TrialId, int Steps);
 
-/// <summary>The phases of a trial.</summary>
 public enum TrialPhase
 {
     /// <summary>The trial waits for devices.</summary>

@@ -32,7 +32,6 @@ internal readonly struct ChunkLayout
 
     public int OwnerOf(int chunk) => chunk % _ranks;
 
-    /// <summary>Returns the number of chunks that a rank owns.</summary>
     public int OwnedBy(int rank) => (Count / _ranks) + (rank < Count % _ranks ? 1 : 0);
 
     public Range RangeOf(int chunk)

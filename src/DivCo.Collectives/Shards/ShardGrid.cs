@@ -21,7 +21,6 @@ public readonly record struct ShardGrid(int Data, int Negatives)
     /// </summary>
     public int NegativeOf(int shard) => shard % Negatives;
 
-    /// <summary>Returns the shards of one slice.</summary>
     public ShardRange Slice(int slice) => new(slice * Negatives, Negatives);
 }
 

@@ -23,7 +23,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// <param name="sha256">SHA-256 of the network file that the trial started with.</param>
     public static string NetworkFile(string sha256) => sha256 + CheckpointReader.NetworkSuffix;
 
-    /// <summary>Full path of the folder.</summary>
     public string Root { get; } = Path.GetFullPath(root);
 
     /// <summary>Returns the names of the checkpoints, sorted by step, then epoch. Doesn't verify them.</summary>

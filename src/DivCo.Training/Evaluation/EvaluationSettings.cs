@@ -40,7 +40,6 @@ public sealed record EvaluationSettings
     /// </summary>
     public ulong Seed { get; init; }
 
-    /// <summary>Number of samples for training the classifier.</summary>
     internal int ClassifierSamples { get; init; } = ClassifierTraining.Samples;
 
     internal bool Wants(params ReadOnlySpan<string> metrics)

@@ -263,7 +263,6 @@ internal static class TrialSearch
         };
     }
 
-    /// <summary>Counts the trials that users added.</summary>
     private static int CountAddedByUser(IReadOnlyList<TrialRecord> trials) => TrialList.From(trials).AddedByUserCount;
 
     public static TrialRecord CreateTrial(int index, Struct drawn, string proposed) =>

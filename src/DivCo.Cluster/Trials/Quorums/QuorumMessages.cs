@@ -141,7 +141,6 @@ public enum QuorumMemberPhase
     /// <summary>Made the last update of the training. The worker keeps its state until the trial frees the device.</summary>
     Completed,
 
-    /// <summary>Stopped on request.</summary>
     Stopped,
 
     /// <summary>Lost the connection to a peer. The worker itself is fine, and has the state after its last update.</summary>

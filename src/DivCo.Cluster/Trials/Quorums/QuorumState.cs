@@ -47,7 +47,6 @@ public sealed record QuorumState
     public string Reason { get; init; } = "";
 }
 
-/// <summary>The phases of a trial's quorum.</summary>
 public enum QuorumPhase
 {
     /// <summary>No quorum has been formed yet.</summary>

@@ -29,7 +29,6 @@ internal sealed class FeatureRows
     /// <summary>Number of elements in a row.</summary>
     public int Length { get; }
 
-    /// <summary>Number of rows.</summary>
     public int Count { get; }
 
     public ReadOnlySpan<float> Row(int index) => Values.Span.Slice(index * Length, Length);

@@ -54,7 +54,6 @@ internal sealed class UnpairedNetworks : IDisposable
 
     public FlatTensors GeneratorParameters { get; }
 
-    /// <summary>Parameters of the image discriminators.</summary>
     public FlatTensors DiscriminatorParameters { get; }
 
     /// <summary>Parameters of the content discriminator. Null with cycle reconstruction, which doesn't use this network.</summary>
