@@ -7,7 +7,7 @@ namespace DivCo.Bench;
 
 /// <summary>
 /// <c>divco-bench allreduce</c>: measures DivCo's all-reduce between threads or processes. For comparison, it also measures gloo (PyTorch's
-/// all-reduce), plain sockets and a memory copy of the same size. Each round measures all of them, so that other load on the machine affects them
+/// all-reduce), a bare gRPC stream, plain sockets and a memory copy of the same size. Each round measures all of them, so that other load on the machine affects them
 /// equally.
 /// </summary>
 internal static class AllReduceBench
@@ -32,8 +32,10 @@ internal static class AllReduceBench
         var operations = (int)Math.Clamp(BytesOfRound / bytes, MinOperations, MaxOperations);
         List<double> reduced = [],
             byGloo = [],
+            streamed = [],
             exchanged = [],
             copied = [];
+        var hasStream = ranks > 1 && link == BenchOptions.Grpc;
         var allocated = 0L;
         for (var round = -1; round < repeats; round++)
         {
@@ -43,6 +45,7 @@ internal static class AllReduceBench
             Add(reduced, BenchProcesses.Slowest(answers));
             allocated += warm ? answers.Sum(answer => answer.GetProperty("allocated").GetInt64()) : 0;
             Add(byGloo, gloo is null ? [] : await gloo.SecondsAsync($"{times}", cancel));
+            Add(streamed, hasStream ? await own.SecondsAsync($"stream {times}", cancel) : []);
             Add(exchanged, ranks > 1 ? await own.SecondsAsync($"sockets {times}", cancel) : []);
             Add(copied, await own.SecondsAsync($"copy {times}", cancel));
 
@@ -65,6 +68,7 @@ internal static class AllReduceBench
                     ["gloo"] = gloo is null
                         ? new JsonObject { ["missing"] = version }
                         : Compared(Bandwidth.AllReduce(byGloo, bytes, ranks), byGloo, version),
+                    ["stream"] = hasStream ? Compared(Bandwidth.Plain(streamed, bytes), streamed, "bare gRPC") : null,
                     ["sockets"] = ranks > 1 ? Compared(Bandwidth.Plain(exchanged, bytes), exchanged, "tcp") : null,
                     ["copy"] = Compared(Bandwidth.Plain(copied, bytes), copied, "one thread"),
                 },

@@ -8,7 +8,11 @@ namespace DivCo.Bench;
 internal static class GlooReference
 {
     private const string Script = "gloo.py";
-    private static readonly string[] _pythons = ["/usr/bin/python3", "python3"];
+    private static readonly string[] _pythons =
+    [
+        Environment.GetEnvironmentVariable("DIVCO_TEST_PYTHON") ?? "python3",
+        "/usr/bin/python3",
+    ];
 
     /// <returns>The processes, and the version of PyTorch. If PyTorch isn't installed, null and a message that says so.</returns>
     public static async Task<(BenchProcesses? Ranks, string Version)> StartAsync(
@@ -20,7 +24,7 @@ internal static class GlooReference
         var python = _pythons.FirstOrDefault(HasTorch);
         if (python is null)
         {
-            return (null, "PyTorch isn't installed (on Debian: apt-get install python3-torch)");
+            return (null, "PyTorch isn't installed; set DIVCO_TEST_PYTHON to a Python that has it");
         }
 
         var script = Path.Combine(AppContext.BaseDirectory, Script);

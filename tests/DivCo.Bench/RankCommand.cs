@@ -5,6 +5,7 @@ using System.Text.Json;
 using DivCo.Cli.Output;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
+using Grpc.AspNetCore.Server.Model;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -35,7 +36,8 @@ internal static class RankCommand
 
         // 1. Start to listen, and print this process's address.
         var address = $"http://127.0.0.1:{GlooReference.FreePort()}";
-        await using var app = await ServeAsync(new Uri(address), cancel);
+        using var bare = new BareStream(held == 1 && first < 2 ? bytes : 1);
+        await using var app = await ServeAsync(new Uri(address), bare, cancel);
         using var listener = first == 0 ? SocketPair.Listen() : null;
         Answer(new { address, socket = listener is null ? null : SocketPair.AddressOf(listener) });
 
@@ -82,6 +84,11 @@ internal static class RankCommand
                 case "allreduce":
                     var round = bench.AllReduce(times);
                     Answer(new { seconds = round.Seconds, allocated = round.AllocatedBytes });
+                    break;
+                case "stream":
+                    Answer(
+                        new { seconds = first < 2 ? await bare.ExchangeAsync(addresses[1 - first], times, cancel) : [] }
+                    );
                     break;
                 case "sockets":
                     var each = ends.AsParallel()
@@ -146,7 +153,7 @@ internal static class RankCommand
         ];
     }
 
-    private static async Task<WebApplication> ServeAsync(Uri address, CancellationToken cancel)
+    private static async Task<WebApplication> ServeAsync(Uri address, BareStream bare, CancellationToken cancel)
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
@@ -155,7 +162,9 @@ internal static class RankCommand
             kestrel.Listen(IPAddress.Loopback, address.Port, listen => listen.Protocols = HttpProtocols.Http2);
         });
         builder.Services.AddGradientExchange();
+        builder.Services.AddSingleton(bare).AddSingleton<IServiceMethodProvider<BareStream>>(bare);
         var app = builder.Build();
+        app.MapGrpcService<BareStream>();
         app.MapGradientExchange();
         await app.StartAsync(cancel);
         return app;

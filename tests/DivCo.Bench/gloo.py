@@ -2,11 +2,16 @@
 #   python3 gloo.py RANK RANKS PORT BYTES
 # Each input line is a number of operations. The answer is their durations: {"seconds": [...]}.
 import json
+import os
 import sys
 import time
 
 import torch
 import torch.distributed as dist
+
+# gloo prints messages to standard output. Send them to standard error, so that they don't mix with the answers.
+sys.stdout = os.fdopen(os.dup(1), "w")
+os.dup2(2, 1)
 
 rank, ranks, port, size = (int(word) for word in sys.argv[1:5])
 torch.set_num_threads(1)

@@ -22,6 +22,7 @@ internal sealed class GrpcPeerLink : IPeerLink
     private readonly Channel<PeerMessage> _outbox = Channel.CreateUnbounded<PeerMessage>();
     private readonly Timer _heartbeats;
     private readonly Task _run;
+    private CorkedStream? _connection;
 
     public GrpcPeerLink(Mailbox mailbox, int peer, ExchangeTimeouts timeouts, PeerDialer dialer)
     {
@@ -75,7 +76,9 @@ internal sealed class GrpcPeerLink : IPeerLink
     {
         try
         {
-            using var channel = _dialer.Open(_mailbox.Quorum.Addresses[_peer], _timeouts, MaxAnswerBytes);
+            using var channel = _dialer.Open(_mailbox.Quorum.Addresses[_peer], _timeouts, MaxAnswerBytes, stream =>
+                _connection = stream
+            );
             using var call = await ConnectAsync(channel.CreateCallInvoker());
             await SendAllAsync(call);
         }
@@ -160,7 +163,9 @@ internal sealed class GrpcPeerLink : IPeerLink
         {
             try
             {
+                _connection!.Cork();
                 await stream.WriteAsync(message);
+                await _connection.UncorkAsync(_cut.Token);
             }
             finally
             {

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Grpc.Core;
 using Grpc.Net.Client;
 
@@ -15,10 +16,21 @@ internal sealed class PeerDialer(ExchangeTls? tls, ExchangeKey? key)
     public Metadata CreateAuthHeaders() =>
         key is null ? [] : new Metadata { { "authorization", $"Bearer {key.Token}" } };
 
-    public GrpcChannel Open(Uri address, ExchangeTimeouts timeouts, int maxMessageBytes)
+    /// <param name="connected">Receives the stream of each connection that the channel opens.</param>
+    public GrpcChannel Open(
+        Uri address,
+        ExchangeTimeouts timeouts,
+        int maxMessageBytes,
+        Action<CorkedStream>? connected = null
+    )
     {
         // Connect to peers directly: a proxy from the environment is for addresses outside the cluster.
-        var handler = new SocketsHttpHandler { UseProxy = false, ConnectTimeout = timeouts.Peer };
+        var handler = new SocketsHttpHandler
+        {
+            UseProxy = false,
+            ConnectCallback = ConnectAsync,
+            ConnectTimeout = 2 * timeouts.Peer, // for TCP and the TLS handshake together
+        };
         if (address.Scheme == Uri.UriSchemeHttps)
         {
             handler.SslOptions = tls?.Client()
@@ -33,11 +45,32 @@ internal sealed class PeerDialer(ExchangeTls? tls, ExchangeKey? key)
             {
                 HttpHandler = handler,
                 DisposeHttpClient = true,
-                InitialReconnectBackoff = FirstRetry,
-                MaxReconnectBackoff = LongestRetry,
                 MaxReceiveMessageSize = maxMessageBytes,
                 ThrowOperationCanceledOnCancellation = true,
             }
         );
+
+        async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+        {
+            var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            try
+            {
+                // Closing the socket gives a socket error, so the call ends as Unavailable, and the caller retries.
+                using (var timeout = new CancellationTokenSource(timeouts.Peer))
+                using (timeout.Token.Register(socket.Dispose))
+                {
+                    await socket.ConnectAsync(context.DnsEndPoint, cancellation);
+                }
+
+                var stream = new CorkedStream(socket);
+                connected?.Invoke(stream);
+                return stream;
+            }
+            catch
+            {
+                socket.Dispose();
+                throw;
+            }
+        }
     }
 }
