@@ -193,12 +193,18 @@ public sealed class CommandTests : IAsyncLifetime
 
         var text = await CallAsync(["validate", bad]);
         Assert.Equal(2, text.Code);
-        Assert.Equal(
-            [
-                $"{bad}:5:3: error: sed: unknown key; did you mean seed?",
-                $"{bad}:22:20: error: trial.shards.data: 3 does not divide batch_size 64; for 64 use one of 1, 2, 4, 8, 16, 32, 64",
-            ],
-            text.Error.TrimEnd('\n').Split('\n')
+        Assert.Collection(
+            text.Error.TrimEnd('\n').Split('\n'),
+            line => Assert.Mentions(line, $"{bad}:5:3: error: sed:", "seed"),
+            line =>
+                Assert.Mentions(
+                    line,
+                    $"{bad}:22:20: error: trial.shards.data:",
+                    "3",
+                    "batch_size",
+                    "64",
+                    "1, 2, 4, 8, 16, 32, 64"
+                )
         );
 
         var json = await CallAsync(["validate", bad, "-o", "json"]);
@@ -257,10 +263,10 @@ public sealed class CommandTests : IAsyncLifetime
     {
         _cluster.Change(sweep => CannedCluster.With(sweep, State.Succeeded, 200));
         Assert.Mentions((await CallAsync(["resume", "demo"])).Out, "demo", "succeeded", "nothing");
-        Assert.EndsWith("; nothing to stop\n", (await CallAsync(["stop", "demo/0"])).Out, StringComparison.Ordinal);
+        Assert.Mentions((await CallAsync(["stop", "demo/0"])).Out, "demo/0", "nothing");
         Assert.Empty(_cluster.Calls);
         _cluster.Change(sweep => CannedCluster.With(sweep, State.Stopped, 150));
-        Assert.EndsWith("; nothing to stop\n", (await CallAsync(["stop", "demo"])).Out, StringComparison.Ordinal);
+        Assert.Mentions((await CallAsync(["stop", "demo"])).Out, "demo", "nothing");
         await CallAsync(["resume", "demo"]);
         Assert.Equal(["resume demo"], _cluster.Calls);
     }

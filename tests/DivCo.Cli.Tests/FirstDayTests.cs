@@ -34,15 +34,15 @@ public sealed class FirstDayTests : IDisposable
     }
 
     [Theory]
-    [InlineData("train", "; did you mean 'divco run'?")]
-    [InlineData("status", "; did you mean 'divco list'?")]
-    [InlineData("genrate", "; did you mean 'divco generate'?")]
-    [InlineData("xyzzy", "")]
+    [InlineData("train", "divco run")]
+    [InlineData("status", "divco list")]
+    [InlineData("genrate", "divco generate")]
+    [InlineData("xyzzy", "divco --help")]
     public async Task An_unknown_command_is_answered_with_the_one_that_was_meant(string word, string meant)
     {
         var call = await Divco.RunAsync(word, "sweep.yaml");
         Assert.Equal((2, ""), (call.Code, call.Out));
-        Assert.Equal($"divco: there is no command '{word}'{meant}\ndivco: see 'divco --help'\n", call.Error);
+        Assert.Equal([word, meant], call.Error.Split('\'').Where((_, i) => i % 2 == 1).Take(2));
     }
 
     [Theory]

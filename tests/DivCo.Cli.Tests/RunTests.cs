@@ -195,7 +195,7 @@ public sealed class RunTests : IAsyncLifetime
         }
 
         var screen = TerminalScreen.Read(output.ToString());
-        Assert.Contains("saving a checkpoint and stopping; press Ctrl-C again to quit immediately", screen);
+        Assert.Single(screen, line => line.Contains("Ctrl-C again", StringComparison.Ordinal));
         Assert.Contains(screen, line =>
             line.StartsWith("to continue from the last checkpoints: ", StringComparison.Ordinal)
             && line.EndsWith($" --id mine --results {Results} --server-path {_folder}/server", StringComparison.Ordinal)

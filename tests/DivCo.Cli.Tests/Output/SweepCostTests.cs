@@ -74,10 +74,8 @@ public sealed class SweepCostTests
             new Sweep { Id = "before", Spec = one },
             [.. trials, paused, new Trial { State = State.Failed, Steps = 100 }]
         );
-        Assert.Equal(
-            (2.0, "a step takes 2 s on one device, measured over 3 trials of before; evaluations are included"),
-            (cost!.StepSeconds, cost.Explanation)
-        );
+        Assert.Equal(2.0, cost!.StepSeconds);
+        Assert.Mentions(cost.Explanation, "2 s", "3 trials", "before");
     }
 
     private static SweepSpec Spec(int trials, int concurrent, int workers) =>

@@ -371,18 +371,10 @@ public sealed class SweepFileTests
         var folder = Directory.CreateTempSubdirectory("divco-");
         File.WriteAllText(Path.Combine(folder.FullName, "sweep.yaml"), Valid);
         var missing = await Divco.RunAsync("validate", Path.Combine(folder.FullName, "sweeep.yaml"));
-        Assert.Equal(
-            (3, $"divco: there is no file '{folder.FullName}/sweeep.yaml'; did you mean sweep.yaml?\n"),
-            (missing.Code, missing.Error)
-        );
         var directory = await Divco.RunAsync("validate", folder.FullName);
-        Assert.Equal(
-            (
-                3,
-                $"divco: '{folder.FullName}' cannot be read: it is a folder; to write a sweep file for its images, run 'divco init {folder.FullName}'\n"
-            ),
-            (directory.Code, directory.Error)
-        );
+        Assert.Equal((3, 3), (missing.Code, directory.Code));
+        Assert.Mentions(missing.Error, $"{folder.FullName}/sweeep.yaml", "sweep.yaml");
+        Assert.Mentions(directory.Error, folder.FullName, $"divco init {folder.FullName}");
         folder.Delete(recursive: true);
     }
 

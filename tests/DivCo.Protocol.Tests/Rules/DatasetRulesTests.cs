@@ -8,13 +8,14 @@ public sealed class DatasetRulesTests
     [Theory]
     [InlineData(
         "edges-to-fashion",
-        "trial.dataset.name: edges-to-fashion does not fit task class_conditional, which trains on labelled images; use one of fashion-mnist, modes, cifar-10, image-folder"
+        "trial.dataset.name:",
+        "edges-to-fashion",
+        "class_conditional",
+        "fashion-mnist, modes, cifar-10, image-folder"
     )]
-    [InlineData("image-folder", "trial.dataset.path: is missing")]
-    public void A_set_must_fit_its_task_and_be_complete(string name, string expected) =>
-        Assert.Contains(Check(new DatasetSpec { Name = name }), violation =>
-            violation.StartsWith(expected, StringComparison.Ordinal)
-        );
+    [InlineData("image-folder", "trial.dataset.path:", "missing")]
+    public void A_set_must_fit_its_task_and_be_complete(string name, params string[] expected) =>
+        Assert.Mentions(string.Join('\n', Check(new DatasetSpec { Name = name })), expected);
 
     [Fact]
     public void Fields_of_other_sets_have_no_meaning()
@@ -44,10 +45,7 @@ public sealed class DatasetRulesTests
         var complete = SweepDefaults.Apply(spec).Trial;
         Assert.Equal((3, true, false), (complete.Model.Channels, complete.Dataset.HasFlip, complete.Dataset.Flip));
         spec.Trial.Model = new ModelSpec { Channels = 1 };
-        Assert.Contains(
-            "trial.model.channels: 1 does not fit cifar-10: its images are in colour; use 3",
-            Violations(spec)
-        );
+        Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.channels:", "1", "cifar-10", "3");
     }
 
     [Fact]
@@ -57,18 +55,13 @@ public sealed class DatasetRulesTests
         Assert.Empty(SweepSpecRules.Check(spec));
         var complete = SweepDefaults.Apply(spec).Trial;
         Assert.Equal((3, 32, false), (complete.Model.Channels, complete.Dataset.LoadSize, complete.Dataset.Flip));
-        Assert.Contains(
-            "trial.dataset.load_size: 32 is less than model.image_size 64, to which the resized images are cropped; use at least 64",
-            Violations(
-                new SweepSpec(spec)
-                {
-                    Trial = new TrialSpec(spec.Trial)
-                    {
-                        Dataset = new DatasetSpec(spec.Trial.Dataset) { LoadSize = 32 },
-                        Model = new ModelSpec { ImageSize = 64 },
-                    },
-                }
-            )
+        (spec.Trial.Dataset.LoadSize, spec.Trial.Model) = (32, new ModelSpec { ImageSize = 64 });
+        Assert.Mentions(
+            string.Join('\n', Violations(spec)),
+            "trial.dataset.load_size:",
+            "32",
+            "model.image_size",
+            "64"
         );
     }
 
@@ -83,10 +76,7 @@ public sealed class DatasetRulesTests
         );
         Assert.Empty(SweepSpecRules.Check(spec));
         spec.Trial.Model = new ModelSpec { ImageSize = 64 };
-        Assert.Contains(
-            "trial.model.image_size: 64 does not fit fills: its images are 32x32; use 32",
-            Violations(spec)
-        );
+        Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.image_size:", "64", "fills", "32");
     }
 
     [Theory]

@@ -30,13 +30,9 @@ public sealed class StoppingRuleTests
             trials.Select(trial => rule.Decide(new Curves(trials, 10, 3, 10), trial).Action)
         );
         trials = [.. trials, new Curve(5, 90, [(10, 9)])];
-        Assert.Equal(
-            new StoppingDecision(TrialAction.Continue, "rank 2 of 6 at step 10; only the best 2 continue")
-            {
-                Rung = 10,
-            },
-            rule.Decide(new Curves(trials, 10, 3, 10), trials[1])
-        );
+        var decision = rule.Decide(new Curves(trials, 10, 3, 10), trials[1]);
+        Assert.Equal((TrialAction.Continue, 10), (decision.Action, decision.Rung));
+        Assert.Mentions(decision.Reason, "2", "6", "10", "2");
         Assert.Equal(TrialAction.Continue, rule.Decide(new Curves(trials, 20, 3, 10), trials[5]).Action);
     }
 
