@@ -16,6 +16,7 @@ public static class TrialNetworkCheck
     {
         var (model, condition) = (config.Model, DatasetCatalog.ConditionShape(config, dataRoot));
         var hasOneRow = config.BatchSize == config.DataShards;
+        TorchRuntime.Initialise();
         using var terms = new DiversityTerms(config);
         var hasOneLatent = terms.SecondCode == SecondCode.None && (terms.Contrast is null || config.ContrastEvery > 1);
         var errors = new List<string>();
