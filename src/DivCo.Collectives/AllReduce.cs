@@ -10,7 +10,14 @@ namespace DivCo.Collectives;
 /// partial sums of a chunk to the owner. The owner adds them along the reduction tree and sends the result to all ranks. So the data makes
 /// two hops. If all ranks have the same number of shards, and that number is a power of two, this sends no more bytes than a ring all-reduce.
 /// </summary>
-internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int totalShards, int length)
+/// <param name="ranks">The ranks that take part, each with the shards whose sums it has.</param>
+internal sealed class AllReduce<T>(
+    PeerChannel channel,
+    Operation operation,
+    int totalShards,
+    int length,
+    IReadOnlyList<(int Rank, ShardRange Shards)> ranks
+)
     where T : unmanaged, INumber<T>
 {
     /// <summary>
@@ -19,10 +26,13 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
     /// </summary>
     private const int Window = 64;
 
-    private readonly ChunkLayout _layout = new(length, Element.SizeOf<T>(), channel.Size);
+    private readonly ChunkLayout _layout = new(length, Element.SizeOf<T>(), ranks.Count);
     private readonly TreeNode _root = TreeNode.Root(totalShards);
     private readonly TreeNode[] _padding = ReductionTree.Padding(totalShards);
-    private readonly TreeNode[][] _nodesOfRanks = channel.NodesOfRanks(totalShards);
+    private readonly Dictionary<int, TreeNode[]> _nodesOfRanks = ranks.ToDictionary(
+        each => each.Rank,
+        each => ReductionTree.Decompose(each.Shards)
+    );
     private readonly Dictionary<int, ReductionTree<Payload>> _ownChunks = [];
     private readonly Loan _loan = new(channel.Rank);
     private int _finished;
@@ -45,11 +55,12 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
     {
         // 1. Count the messages to expect: partial sums of this rank's chunks, and the results of all other chunks.
         var mine = channel.Rank;
-        for (var rank = 0; rank < channel.Size; rank++)
+        var owned = _layout.OwnedBy(ranks.TakeWhile(each => each.Rank != mine).Count());
+        foreach (var (place, (rank, _)) in ranks.Index())
         {
             if (rank != mine)
             {
-                channel.Expect(rank, (_layout.OwnedBy(mine) * _nodesOfRanks[rank].Length) + _layout.OwnedBy(rank));
+                channel.Expect(rank, (owned * _nodesOfRanks[rank].Length) + _layout.OwnedBy(place));
             }
         }
 
@@ -68,7 +79,7 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
                 HandleMessage(received.From, received.Message, result);
             }
 
-            var owner = _layout.OwnerOf(chunk);
+            var owner = OwnerOf(chunk);
             if (owner == mine)
             {
                 TreeOf(chunk);
@@ -125,6 +136,8 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
             Write(message.Chunk, message.Payload, result);
         }
     }
+
+    private int OwnerOf(int chunk) => ranks[_layout.OwnerOf(chunk)].Rank;
 
     private ReductionTree<Payload> TreeOf(int chunk)
     {
@@ -198,14 +211,14 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
             return;
         }
 
-        if (sum is not null && channel.Size > 1)
+        if (sum is not null && ranks.Count > 1)
         {
             sum = EnsureOwned(sum);
         }
 
-        sum?.AddReferences(channel.Size - 1);
+        sum?.AddReferences(ranks.Count - 1);
         var message = channel.CreateMessage(MessageKind.Result, chunk, _root, Element.TypeOf<T>(), sum);
-        for (var rank = 0; rank < channel.Size; rank++)
+        foreach (var (rank, _) in ranks)
         {
             if (rank != channel.Rank)
             {
@@ -236,9 +249,9 @@ internal sealed class AllReduce<T>(PeerChannel channel, Operation operation, int
         var expected = message.Kind switch
         {
             MessageKind.Contribution => chunkExists
-                && _layout.OwnerOf(message.Chunk) == channel.Rank
-                && _nodesOfRanks[from].Contains(message.Node),
-            MessageKind.Result => chunkExists && _layout.OwnerOf(message.Chunk) == from && message.Node == _root,
+                && OwnerOf(message.Chunk) == channel.Rank
+                && _nodesOfRanks.GetValueOrDefault(from, []).Contains(message.Node),
+            MessageKind.Result => chunkExists && OwnerOf(message.Chunk) == from && message.Node == _root,
             _ => false,
         };
         if (!expected)

@@ -6,9 +6,6 @@ namespace DivCo.Collectives;
 /// <summary>Exchange of objects between ranks of one process, such as tensors on their devices. No bytes are copied.</summary>
 public sealed partial class Communicator
 {
-    /// <summary>True if all ranks are devices of this process.</summary>
-    public bool IsOneProcess { get; }
-
     /// <summary>
     /// Swaps objects with some ranks: sends one object to each rank and receives one from
     /// it. Each of these ranks must make the same call, with this rank among its peers.
@@ -22,9 +19,9 @@ public sealed partial class Communicator
     public IReadOnlyDictionary<int, T> Swap<T>(Operation operation, IReadOnlyCollection<int> peers, Func<int, T> give)
         where T : class
     {
-        return !IsOneProcess
+        return peers.Any(peer => _links[peer] is not LocalPeerLink)
             ? throw new InvalidOperationException(
-                $"The ranks of {Quorum} run in several processes; only ranks of one process can swap objects."
+                $"One of the ranks {string.Join(", ", peers)} of {Quorum} runs in another process; only ranks of one process can swap objects."
             )
             : Run(Collective.Swap, operation, () =>
             {

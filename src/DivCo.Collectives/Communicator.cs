@@ -32,7 +32,6 @@ public sealed partial class Communicator : IDisposable
         _mailbox = mailbox;
         _links = links;
         _timeouts = timeouts;
-        IsOneProcess = Array.TrueForAll(links, link => link is null or LocalPeerLink);
         _channel = new PeerChannel(mailbox, links) { Kill = kill };
         _linkTags = Array.ConvertAll(links, link => ExchangeTelemetry.CreateLinkTag(link?.Name ?? ""));
     }
@@ -71,14 +70,24 @@ public sealed partial class Communicator : IDisposable
     /// </param>
     /// <param name="totalShards">Number of shards of all ranks together. Must be the same on all ranks.</param>
     /// <param name="result">Receives the sum. Must have <c>own.Length</c> elements. Undefined after an exception.</param>
+    /// <param name="ranks">
+    /// The only ranks that make this call, each with the range of its <paramref name="own"/>. Together they must have all shards. Null for all ranks.
+    /// </param>
     /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     /// <exception cref="InvalidOperationException">No shard of any rank contributed (then all ranks throw), or an earlier call failed.</exception>
     /// <exception cref="ArgumentException">The shards, the length or the operation are invalid.</exception>
-    public void AllReduce<T>(Operation operation, ShardStack<T> own, int totalShards, Span<T> result)
+    public void AllReduce<T>(
+        Operation operation,
+        ShardStack<T> own,
+        int totalShards,
+        Span<T> result,
+        IReadOnlyList<(int Rank, ShardRange Shards)>? ranks = null
+    )
         where T : unmanaged, INumber<T>
     {
-        CheckShards(own, totalShards);
+        ranks ??= [.. Enumerable.Range(0, Size).Select(rank => (rank, ShardRanges.For(totalShards, Size, rank)))];
+        CheckShards(own, totalShards, ranks.Single(each => each.Rank == Rank).Shards);
         if (result.Length != own.Length)
         {
             throw new ArgumentException(
@@ -90,7 +99,7 @@ public sealed partial class Communicator : IDisposable
         Begin(Collective.AllReduce, operation);
         try
         {
-            new AllReduce<T>(_channel, operation, totalShards, own.Length).Run(own.AllNodes, result);
+            new AllReduce<T>(_channel, operation, totalShards, own.Length, ranks).Run(own.AllNodes, result);
             End(Collective.AllReduce);
         }
         catch (Exception exception)
@@ -195,10 +204,9 @@ public sealed partial class Communicator : IDisposable
         }
     }
 
-    private void CheckShards<T>(ShardStack<T> own, int totalShards)
+    private void CheckShards<T>(ShardStack<T> own, int totalShards, ShardRange range)
         where T : unmanaged, INumber<T>
     {
-        var range = ShardRanges.For(totalShards, Size, Rank);
         if (own.Range.Count != range.Count || (range.Count > 0 && own.Range != range))
         {
             throw new ArgumentException(

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
 
 namespace DivCo.Training;
@@ -19,7 +18,7 @@ internal sealed class StepTelemetry : IDisposable
 
     private readonly TrainingRun _run;
     private readonly GanTask _task;
-    private readonly UpdateRunner[] _runners;
+    private readonly Func<TimeSpan> _hiddenExchange;
     private readonly Func<TimeSpan> _checkpointWait;
     private readonly KeyValuePair<string, object?> _device;
     private readonly KeyValuePair<string, object?> _role;
@@ -28,9 +27,15 @@ internal sealed class StepTelemetry : IDisposable
     private StepTimes _before;
     private Activity? _span;
 
-    public StepTelemetry(TrainingRun run, GanTask task, UpdateRunner[] runners, Func<TimeSpan> checkpointWait)
+    public StepTelemetry(TrainingRun run, GanTask task, Func<TimeSpan> hiddenExchange, Func<TimeSpan> checkpointWait)
     {
-        (_run, _task, _runners, _checkpointWait, _first) = (run, task, runners, checkpointWait, run.Replica.Step);
+        (_run, _task, _hiddenExchange, _checkpointWait, _first) = (
+            run,
+            task,
+            hiddenExchange,
+            checkpointWait,
+            run.Replica.Step
+        );
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
         _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
@@ -113,17 +118,12 @@ internal sealed class StepTelemetry : IDisposable
     {
         get
         {
-            var (exchange, hidden) = (_run.Communicator.Time, TimeSpan.Zero);
-            foreach (var runner in _runners)
-            {
-                hidden += runner.HiddenExchange;
-            }
-
+            var exchange = _run.Communicator.Time;
             return new StepTimes(
                 _task.Inputs.Waited,
                 exchange.Whole - exchange.Waited,
                 exchange.Waited + _run.Output.Waited + _checkpointWait(),
-                hidden
+                _hiddenExchange()
             );
         }
     }

@@ -2,9 +2,7 @@ using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
-using DivCo.Training.Steps;
 using DivCo.Training.Torch;
-using TorchSharp;
 
 namespace DivCo.Training;
 
@@ -68,7 +66,8 @@ public static class TrainingLoop
         var state = run.Replica.State;
         if (state.Next != 0)
         {
-            RunStep(run, CreateRunners(run), CancellationToken.None);
+            using var steps = new StepRunner(state, run.Communicator, run.ActivationMemory);
+            steps.Run(run.StopRequested, CancellationToken.None);
         }
 
         DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config.Optimizer);
@@ -90,12 +89,12 @@ public static class TrainingLoop
     {
         TorchRuntime.EnterThread();
         var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
-        var runners = CreateRunners(run);
+        using var steps = new StepRunner(state, communicator, run.ActivationMemory);
         var isFirst = communicator.Rank == 0;
         var evaluation = run.Evaluation is { } wanted
             ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, results)
             : null;
-        using var telemetry = new StepTelemetry(run, state.Task, runners, Waited);
+        using var telemetry = new StepTelemetry(run, state.Task, () => steps.HiddenExchange, Waited);
         var metrics = new StepMetrics(config.BatchSize, () => state.Losses);
         var (stop, end) = (false, Math.Min(run.EndsAfter ?? config.Steps, config.Steps));
         if (isFirst)
@@ -114,7 +113,7 @@ public static class TrainingLoop
             }
 
             metrics.BeginStep();
-            stop = RunStep(run, runners, abort);
+            stop = steps.Run(run.StopRequested, abort);
 
             var last = stop || state.Step == end;
             var isCheckpoint = last || state.Step % config.CheckpointEvery == 0;
@@ -176,38 +175,6 @@ public static class TrainingLoop
         };
 
         TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
-    }
-
-    private static UpdateRunner[] CreateRunners(TrainingRun run)
-    {
-        var task = run.Replica.State.Task;
-        return
-        [
-            .. task.Updates.Select(update => new UpdateRunner(task, update, run.Communicator, run.ActivationMemory)),
-        ];
-    }
-
-    /// <summary>
-    /// Runs one step, or the rest of an interrupted one. Each update is computed from the shards of all ranks, and changes the state only in Commit.
-    /// </summary>
-    /// <returns>True if rank 0 has asked all ranks to stop after this step.</returns>
-    private static bool RunStep(TrainingRun run, UpdateRunner[] runners, CancellationToken abort)
-    {
-        var (state, communicator, stop) = (run.Replica.State, run.Communicator, false);
-        state.Task.Begin(state.Step);
-        state.Task.Inputs.CopyToDevice();
-        do
-        {
-            abort.ThrowIfCancellationRequested();
-            using var scope = torch.NewDisposeScope();
-            var update = state.Updates;
-            var sum = runners[state.Next].Run(update, communicator.Rank == 0 && run.StopRequested());
-            state.Commit(sum);
-            communicator.Kill?.TriggerAt(communicator.Device, update, KillPhase.AfterCommit);
-            stop |= sum.StopRequested;
-        } while (state.Next != 0);
-        state.Task.Begin(state.Step); // frees the last step's activations before samples and metrics need memory
-        return stop;
     }
 
     /// <summary>

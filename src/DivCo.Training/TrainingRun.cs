@@ -71,8 +71,8 @@ public sealed record TrainingRun
     public Action<CheckpointException> CheckpointUnreadable { get; init; } = _ => { };
 
     /// <summary>
-    /// Returns true if the run should stop. Called on rank 0 once per update. The answer is sent with the update's sums, so all ranks stop after the
-    /// same step, with a checkpoint.
+    /// Returns true if the run should stop. Called on rank 0 before each update, or before each step that is replayed as a CUDA graph. The other
+    /// ranks get the answer, so all ranks stop after the same step, with a checkpoint.
     /// </summary>
     public required Func<bool> StopRequested { get; init; }
 

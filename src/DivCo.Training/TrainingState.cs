@@ -10,8 +10,8 @@ using static TorchSharp.torch;
 namespace DivCo.Training;
 
 /// <summary>
-/// The complete trained state of a trial: weights, running statistics, optimizer moments, and the number of updates. Only <see cref="Commit"/> and
-/// <see cref="Assign"/> change it. These methods do no I/O, because I/O could fail halfway.
+/// The complete trained state of a trial: weights, running statistics, optimizer moments, and the number of updates. Only <see cref="Apply"/>,
+/// <see cref="Commit"/> and <see cref="Assign"/> change it. These methods do no I/O, because I/O could fail halfway.
 /// </summary>
 internal sealed class TrainingState : IDisposable
 {
@@ -23,6 +23,7 @@ internal sealed class TrainingState : IDisposable
     private readonly double _learningRate;
     private readonly LearningRateSchedule _schedule;
     private readonly List<(int Update, UpdateLosses Losses)> _pending = [];
+    private readonly Dictionary<(int Update, bool HasContrast), Tensor> _lossValues = [];
     private SortedDictionary<string, double> _losses = new(StringComparer.Ordinal);
 
     public TrainingState(GanTask task, OptimizerConfig config)
@@ -77,7 +78,7 @@ internal sealed class TrainingState : IDisposable
                     losses[name] = value;
                 }
 
-                ClearPending();
+                _pending.Clear();
                 return _losses = losses;
             }
         }
@@ -93,20 +94,49 @@ internal sealed class TrainingState : IDisposable
     public int Next => (int)(Updates % Task.Updates.Count);
 
     /// <summary>
-    /// Applies the result of the next update. Before that, <see cref="GanTask.Begin"/> must have been called for the step of this update.
+    /// Applies the result of an update to the tensors, with the learning rate of the step that the task has begun. It only launches kernels, which
+    /// are the same in every step, so a CUDA graph can contain it. <see cref="Commit"/> must follow.
     /// </summary>
-    public void Commit(UpdateSum sum)
+    /// <param name="index">Position of the update within its step.</param>
+    /// <returns>The update's losses, in memory that only the same update of a later step overwrites.</returns>
+    public UpdateLosses Apply(int index, UpdateSum sum)
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var update = Task.Updates[Next];
-        Train(update, GradientClipping.Apply(sum.Gradient, update.ClipNorm));
+        var update = Task.Updates[index];
+        Train(index, GradientClipping.Apply(sum.Gradient, update.ClipNorm));
         foreach (var ((tensors, _), mean) in update.RunningStatistics.Zip(sum.NormStatistics))
         {
             UpdateStatistics(tensors, mean);
         }
 
-        KeepPending(Next, sum.Losses);
+        var key = (index, sum.Losses.HasContrast);
+        if (!_lossValues.TryGetValue(key, out var values))
+        {
+            values = Task.Device.Empty(sum.Losses.Values.shape, float64).DetachFromDisposeScope();
+            _lossValues.Add(key, values);
+        }
+
+        values.copy_(sum.Losses.Values);
+        return sum.Losses with { Values = values };
+    }
+
+    /// <summary>
+    /// Counts the next update, after the kernels of <see cref="Apply"/> were launched. After a step's last update, it also changes the running
+    /// average. That stays out of CUDA graphs, because its factor depends on the step.
+    /// </summary>
+    /// <param name="losses">The result of <see cref="Apply"/>.</param>
+    public void Commit(UpdateLosses losses)
+    {
+        if (Task.Inputs.Step != Step)
+        {
+            throw new InvalidOperationException(
+                $"can't commit an update of step {Step}; the task has begun step {Task.Inputs.Step}."
+            );
+        }
+
+        _pending.RemoveAll(pending => pending.Update == Next && pending.Losses.HasContrast == losses.HasContrast);
+        _pending.Add((Next, losses));
         Updates++;
         if (Next == 0)
         {
@@ -131,7 +161,7 @@ internal sealed class TrainingState : IDisposable
     {
         var newLosses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
         Canonical.Assign(values);
-        ClearPending();
+        _pending.Clear();
         (Updates, _losses) = (updates, newLosses);
     }
 
@@ -142,7 +172,11 @@ internal sealed class TrainingState : IDisposable
             optimizer.Dispose();
         }
 
-        ClearPending();
+        foreach (var values in _lossValues.Values)
+        {
+            values.Dispose();
+        }
+
         _average?.Dispose();
         Task.Dispose();
     }
@@ -171,41 +205,14 @@ internal sealed class TrainingState : IDisposable
         }
     }
 
-    /// <summary>Stores the losses of an update. If an earlier step stored losses of the same update with the same terms, replaces them.</summary>
-    private void KeepPending(int update, UpdateLosses losses)
+    private void Train(int index, Tensor gradient)
     {
-        var old = _pending.FindIndex(pending =>
-            pending.Update == update && pending.Losses.HasContrast == losses.HasContrast
-        );
-        if (old >= 0)
-        {
-            _pending[old].Losses.Dispose();
-            _pending.RemoveAt(old);
-        }
-
-        _pending.Add((update, losses));
-    }
-
-    private void ClearPending()
-    {
-        _pending.ForEach(pending => pending.Losses.Dispose());
-        _pending.Clear();
-    }
-
-    private void Train(GanUpdate update, Tensor gradient)
-    {
-        if (Task.Inputs.Step != Step)
-        {
-            throw new InvalidOperationException(
-                $"can't commit an update of step {Step}; the task has begun step {Task.Inputs.Step}."
-            );
-        }
-
+        var update = Task.Updates[index];
         var numbers = Task.Inputs.GetOrCreate(nameof(Adam), NumbersOf)[0];
         Adam.Step(
             [.. update.Trained.Select(tensors => _optimizers[tensors])],
             gradient,
-            numbers.narrow(0, Task.Updates.Take(Next).Sum(CountNumbers), CountNumbers(update))
+            numbers.narrow(0, Task.Updates.Take(index).Sum(CountNumbers), CountNumbers(update))
         );
     }
 

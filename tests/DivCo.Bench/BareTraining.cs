@@ -16,6 +16,10 @@ namespace DivCo.Bench;
 /// <remarks>Only the thread that created this object may use it.</remarks>
 internal sealed class BareTraining : IDisposable
 {
+    private static readonly TorchSharp.Scalar _nothing = TorchSharp.ScalarExtensionMethods.ToScalar(
+        double.NegativeZero
+    );
+
     private readonly TrainingState _state;
 
     /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
@@ -77,14 +81,12 @@ internal sealed class BareTraining : IDisposable
 
         // 3. Optimiser step, and an update of batch norm's running mean and variance.
         var losses = new UpdateLosses(update.LossName, global.Terms, contrast: null, sliceSum: null, contrastShare: 0);
-        _state.Commit(
-            new UpdateSum(
-                gradient.narrow(0, 0, layout.GradientLength),
-                layout.MeanNormStatistics(gradient, shards.Length),
-                losses,
-                StopRequested: false
-            )
+        var sum = new UpdateSum(
+            gradient.narrow(0, 0, layout.GradientLength),
+            layout.MeanNormStatistics(gradient, shards.Length),
+            losses
         );
+        _state.Commit(_state.Apply(_state.Next, sum));
 
         Tensor Backward(int shard, ShardOutput output, int[] all, Dictionary<int, ShardOutput> given)
         {
@@ -103,8 +105,10 @@ internal sealed class BareTraining : IDisposable
                 gradients.Add(slices[grid.SliceOf(shard)].Gradient!.narrow(0, first, rows.shape[0]));
             }
 
-            autograd.backward(roots, gradients, inputs: layout.Leaves);
-            return layout.Collect(output.NormStatistics, term: null);
+            var part = _state.Task.Device.Empty([layout.Length]).fill_(_nothing);
+            layout.AddGradient(part, roots, gradients);
+            layout.AddStatistics(part, output.NormStatistics, term: null);
+            return part;
         }
     }
 }

@@ -20,9 +20,7 @@ public sealed class OverlappingUpdatesTests
         {
             var task = new OverlappingUpdates();
             using var state = new TrainingState(task, Config);
-            var runners = task
-                .Updates.Select(update => new UpdateRunner(task, update, communicator, ActivationMemory.AllShards))
-                .ToArray();
+            using var runner = new UpdateRunner(task, communicator, ActivationMemory.AllShards);
             var (a, b) = (new PlainAdam(), new PlainAdam());
             for (var step = 0; step < 3; step++)
             {
@@ -32,10 +30,7 @@ public sealed class OverlappingUpdatesTests
                 b.Step(-3, rate);
                 b.Step(-OverlappingUpdates.Limit, OverlappingUpdates.Scale * rate);
                 task.Begin(step);
-                for (var update = 0; update < task.Updates.Count; update++)
-                {
-                    state.Commit(runners[state.Next].Run(state.Updates, stop: false));
-                }
+                runner.RunStep(state);
             }
 
             Assert.Equal((9L, 3, 0), (state.Updates, state.Step, state.Next));

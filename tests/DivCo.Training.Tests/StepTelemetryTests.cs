@@ -68,7 +68,7 @@ public sealed class StepTelemetryTests
                     using var telemetry = new StepTelemetry(
                         folder.Rank(replica, communicator),
                         replica.State.Task,
-                        [],
+                        () => TimeSpan.Zero,
                         () => TimeSpan.Zero
                     );
                     Measure(telemetry, 1);

@@ -25,9 +25,7 @@ public sealed class TrainingStateTests
                 .ToArray();
             Assert.Equal(8, calls.Length);
             var before = update.RunningStatistics[0].Tensors.Values.ToArray();
-            state.Commit(
-                new UpdateRunner(state.Task, update, communicator, ActivationMemory.AllShards).Run(0, stop: false)
-            );
+            state.Commit(new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards).Run(update, 0));
             return (
                 before.Select((value, i) => (0.9 * value) + (0.1 * calls.Average(call => (double)call[i]))).ToArray(),
                 update.RunningStatistics[0].Tensors.Values.ToArray()
@@ -46,10 +44,7 @@ public sealed class TrainingStateTests
             state.Task.Begin(0);
             var before = state.Task.State.Select(tensors => tensors.Values.ToArray()).ToArray();
             state.Commit(
-                new UpdateRunner(state.Task, state.Task.Updates[0], communicator, ActivationMemory.AllShards).Run(
-                    0,
-                    stop: false
-                )
+                new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards).Run(state.Task.Updates[0], 0)
             );
             var update = state.Task.Updates[0];
             for (var i = 0; i < before.Length; i++)

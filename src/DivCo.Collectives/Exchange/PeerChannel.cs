@@ -8,7 +8,6 @@ namespace DivCo.Collectives.Exchange;
 /// </summary>
 internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
 {
-    private readonly Dictionary<int, TreeNode[][]> _nodesOfRanks = [];
     private readonly int[] _due = new int[mailbox.Quorum.Size];
     private readonly HashSet<(MessageKind Kind, int Chunk, TreeNode Node)> _received = [];
     private long _started;
@@ -45,23 +44,6 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
         Array.Clear(_due);
         Array.Clear(Sent);
         Array.Clear(Taken);
-    }
-
-    /// <summary>For each rank, returns the nodes of the reduction tree whose sums that rank sends.</summary>
-    public TreeNode[][] NodesOfRanks(int totalShards)
-    {
-        if (!_nodesOfRanks.TryGetValue(totalShards, out var nodes))
-        {
-            nodes =
-            [
-                .. Enumerable
-                    .Range(0, Size)
-                    .Select(rank => ReductionTree.Decompose(ShardRanges.For(totalShards, Size, rank))),
-            ];
-            _nodesOfRanks.Add(totalShards, nodes);
-        }
-
-        return nodes;
     }
 
     /// <summary>Adds to the number of messages that are expected from a peer.</summary>

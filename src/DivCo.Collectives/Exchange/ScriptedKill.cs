@@ -31,8 +31,8 @@ public sealed class ScriptedKill
     /// </summary>
     public const string Variable = "DIVCO_FAULT_KILL";
 
-    /// <summary>Number of the first collective in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
-    private const int FirstGradientBucket = 2;
+    /// <summary>Number of the first all-reduce in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
+    public const int FirstGradientBucket = 16;
 
     private static readonly Dictionary<string, KillPhase> _phases = new()
     {

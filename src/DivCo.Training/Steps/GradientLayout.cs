@@ -13,35 +13,24 @@ namespace DivCo.Training.Steps;
 internal sealed class GradientLayout
 {
     private readonly GanUpdate _update;
-    private readonly ComputeDevice _device;
-    private readonly (Tensor Leaf, int Length, int Gap)[] _parts;
+    private readonly (Tensor Leaf, TensorSpec Spec, int Offset)[] _leaves;
     private readonly int _termOffset;
-    private readonly Tensor _gap;
 
     public GradientLayout(GanUpdate update)
     {
-        (_update, _device) = (update, update.Trained[0].Device);
-        _gap = _device.Zeros([TensorLayout.Alignment]).DetachFromDisposeScope();
-        _parts =
+        _update = update;
+        _leaves =
         [
-            .. update.Trained.SelectMany(tensors =>
-                tensors.Layout.Tensors.Select(
-                    (tensor, i) =>
-                    {
-                        var end =
-                            i + 1 < tensors.Layout.Offsets.Length
-                                ? tensors.Layout.Offsets[i + 1]
-                                : tensors.Layout.Length;
-                        return (
-                            tensors.Leaves[tensor.Name],
-                            tensor.Length,
-                            end - tensors.Layout.Offsets[i] - tensor.Length
-                        );
-                    }
-                )
+            .. update.Trained.SelectMany(
+                (tensors, i) =>
+                {
+                    var start = update.Trained.Take(i).Sum(earlier => earlier.Layout.Length);
+                    return tensors.Layout.Tensors.Zip(tensors.Layout.Offsets, (tensor, offset) =>
+                        (tensors.Leaves[tensor.Name], tensor, start + offset)
+                    );
+                }
             ),
         ];
-        Leaves = Array.ConvertAll(_parts, part => part.Leaf);
         GradientLength = update.Trained.Sum(tensors => tensors.Layout.Length);
         _termOffset =
             GradientLength + update.RunningStatistics.Sum(running => running.Calls * running.Tensors.Layout.Length);
@@ -52,13 +41,31 @@ internal sealed class GradientLayout
     /// <summary>Number of elements of the gradient, which comes first.</summary>
     public int GradientLength { get; }
 
-    /// <summary>The tensors for which gradients are computed.</summary>
-    public IList<Tensor> Leaves { get; }
-
     /// <summary>
-    /// Builds the tensor of one shard from the gradients of the leaves, and removes these gradients. Otherwise the next backward pass would add to
-    /// them, in an order that depends on libtorch.
+    /// Runs a backward pass that adds each gradient straight to its place in a tensor of this layout. So the gradient of a whole network never exists
+    /// a second time. The places of parameters that the pass doesn't use stay as they are.
     /// </summary>
+    /// <param name="gradients">The gradient of the loss with respect to each output.</param>
+    public void AddGradient(Tensor sum, IList<Tensor> outputs, IList<Tensor> gradients)
+    {
+        try
+        {
+            foreach (var (leaf, spec, offset) in _leaves)
+            {
+                using var flat = sum.narrow(0, offset, spec.Length);
+                using var place = flat.view(spec.Shape);
+                leaf.grad = place;
+            }
+
+            autograd.backward(outputs, gradients, inputs: Array.ConvertAll(_leaves, each => each.Leaf));
+        }
+        finally
+        {
+            Array.ForEach(_leaves, each => each.Leaf.grad = null);
+        }
+    }
+
+    /// <summary>Adds the values that follow the gradient to a tensor of this layout.</summary>
     /// <param name="calls">
     /// Batch norm statistics of the shard's network calls, in the order of <see cref="GanUpdate.RunningStatistics"/>. An entry with several calls has
     /// one tensor for each call.
@@ -67,42 +74,19 @@ internal sealed class GradientLayout
     /// The contrastive term of the shard's slice of the batch. Only one shard of each slice passes it, so that the term is counted once. Null for the
     /// other shards.
     /// </param>
-    public Tensor Collect(IReadOnlyList<FlatTensors> calls, Tensor? term)
+    public void AddStatistics(Tensor sum, IReadOnlyList<FlatTensors> calls, Tensor? term)
     {
-        using var scope = NewDisposeScope();
-        var pieces = new List<Tensor>(2 * _parts.Length);
-        var zeros = 0L;
-        foreach (var (leaf, length, gap) in _parts)
+        using var _ = no_grad();
+        var offset = GradientLength;
+        foreach (var call in calls)
         {
-            // A tensor that the shard doesn't use has no gradient. Its elements stay zero.
-            if (leaf.grad is not { } gradient)
-            {
-                zeros += length + gap;
-                continue;
-            }
-
-            AddZeros();
-            pieces.Add(gradient.flatten());
-            leaf.grad = null;
-            zeros = gap;
+            sum.narrow(0, offset, call.Layout.Length).add_(call.Buffer, Layers.One);
+            offset += call.Layout.Length;
         }
 
-        AddZeros();
-        pieces.AddRange(calls.Select(call => call.Buffer));
-        if (_update.HasSliceTerm)
+        if (term is not null)
         {
-            pieces.Add(term is null ? _device.Zeros([1]) : term.detach().to(float32).view(1));
-        }
-
-        return cat(pieces).MoveToOuterDisposeScope();
-
-        void AddZeros()
-        {
-            if (zeros > 0)
-            {
-                pieces.Add(zeros <= _gap.NumberOfElements ? _gap.narrow(0, 0, zeros) : _device.Zeros([zeros]));
-                zeros = 0;
-            }
+            Term(sum)!.add_(term.to(float32), Layers.One);
         }
     }
 

@@ -5,10 +5,10 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Steps;
 
 /// <summary>
-/// Runs the backward passes of shards. A backward pass starts from the gradient of the loss with respect to the shard's outputs, and returns what the
+/// Runs the backward passes of shards. A backward pass starts from the gradient of the loss with respect to the shard's outputs, and adds what the
 /// shard contributes to the update's sums.
 /// </summary>
-internal sealed class ShardBackward(GanTask task, GanUpdate update, SliceRows slices, GradientLayout layout)
+internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayout layout)
 {
     /// <summary>Returns the contrastive term of one slice of the batch, and its gradient with respect to the slice's feature vectors.</summary>
     /// <param name="rows">The feature vectors of all shards of the slice.</param>
@@ -17,8 +17,8 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, SliceRows sl
 
     /// <param name="output">The result of the shard's forward pass, with its autograd graph.</param>
     /// <param name="slice">The result of <see cref="SliceLoss"/> for the shard's slice. Null if the shard has no feature vectors.</param>
-    /// <returns>The shard's contribution to the sums of the update, in the order of <see cref="GradientLayout"/>.</returns>
-    public Tensor Run(int shard, ShardOutput output, LossGradient global, LossGradient? slice)
+    /// <param name="sum">The tensor to which the shard's contribution is added, in the order of <see cref="GradientLayout"/>.</param>
+    public void Run(int shard, ShardOutput output, LossGradient global, LossGradient? slice, Tensor sum)
     {
         using var scope = NewDisposeScope();
         List<Tensor> outputs = [],
@@ -32,20 +32,26 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, SliceRows sl
         if (output.Rows is { } rows)
         {
             outputs.Add(rows);
-            gradients.Add(slice!.Gradient!.narrow(0, slices.FirstRow(shard, rows.shape[1]), rows.shape[0]));
+            gradients.Add(slice!.Gradient!.narrow(0, RowsBefore(shard) / rows.shape[1], rows.shape[0]));
         }
 
         using (task.Device.Backward())
         {
-            autograd.backward(outputs, gradients, inputs: layout.Leaves);
+            layout.AddGradient(sum, outputs, gradients);
         }
 
-        var part = layout.Collect(
+        layout.AddStatistics(
+            sum,
             output.NormStatistics,
             task.Grid.NegativeOf(shard) == 0 ? slice?.Terms[0].Value : null
         );
+    }
 
-        return part.MoveToOuterDisposeScope();
+    /// <summary>Returns the number of elements in the feature vectors of the slice's earlier shards.</summary>
+    private long RowsBefore(int shard)
+    {
+        var earlier = task.Grid.NegativeOf(shard);
+        return Enumerable.Range(shard - earlier, earlier).Sum(each => (long)update.RowsLength(each));
     }
 }
 

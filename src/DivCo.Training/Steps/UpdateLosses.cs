@@ -5,11 +5,10 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Steps;
 
 /// <summary>The losses of one update. They stay on the device until they are read.</summary>
-internal sealed class UpdateLosses : IDisposable
+internal sealed record UpdateLosses
 {
     private readonly string _whole;
     private readonly (string Name, double Weight, string Loss)[] _terms;
-    private readonly Tensor _values;
     private readonly double _contrastShare;
 
     /// <param name="whole">Name of the metric for the update's whole loss.</param>
@@ -38,8 +37,11 @@ internal sealed class UpdateLosses : IDisposable
             values = cat([values, sliceSum!.to(float64)]);
         }
 
-        _values = values.DetachFromDisposeScope();
+        Values = values.MoveToOuterDisposeScope();
     }
+
+    /// <summary>The value of each term, float64. The dispose scope in which the losses were created owns the tensor.</summary>
+    public Tensor Values { get; init; }
 
     /// <summary>True if the step had the contrastive term, which some steps omit.</summary>
     public bool HasContrast => _contrastShare > 0;
@@ -48,7 +50,7 @@ internal sealed class UpdateLosses : IDisposable
     /// <returns>The whole loss and its terms, by metric name.</returns>
     public IReadOnlyDictionary<string, double> Read()
     {
-        var values = ComputeDevice.Read<double>(_values);
+        var values = ComputeDevice.Read<double>(Values);
         var losses = new Dictionary<string, double> { [_whole] = 0 };
         for (var i = 0; i < _terms.Length; i++)
         {
@@ -63,6 +65,4 @@ internal sealed class UpdateLosses : IDisposable
 
         return losses;
     }
-
-    public void Dispose() => _values.Dispose();
 }

@@ -69,6 +69,9 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     /// <summary>True if the device computes synchronously on the calling thread. Other devices compute asynchronously and have their own memory.</summary>
     internal bool IsCpu => device.type == DeviceType.CPU;
 
+    /// <summary>The GPU in the driver's interface. Null for other devices.</summary>
+    internal CudaContext? Gpu => device.type == DeviceType.CUDA ? CudaContext.Of(device.index) : null;
+
     /// <summary>
     /// True if inputs are prepared in the way that is fast on GPUs: background threads create them during the previous step, each step copies them to
     /// the same device memory, and large amounts of noise are drawn on the device. On a CPU, all of this would only cost time.
@@ -158,6 +161,9 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
 
     internal Tensor Zeros(ReadOnlySpan<long> shape, ScalarType type = ScalarType.Float32) => zeros(shape, type, device);
 
+    /// <summary>Returns a tensor whose elements are uninitialised.</summary>
+    internal Tensor Empty(ReadOnlySpan<long> shape, ScalarType type = ScalarType.Float32) => empty(shape, type, device);
+
     /// <summary>Returns the int64 numbers 0, 1, 2...</summary>
     internal Tensor Range(long length)
     {
@@ -188,15 +194,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
 
     /// <summary>Returns an object that copies tensors to the host during training. Null if the device doesn't support that.</summary>
     internal GpuDownload? OpenDownload() => DownloadsBeside ? new GpuDownload(this, device.index) : null;
-
-    /// <summary>Takes ownership of a tensor from another device of this process, and copies it directly to this device.</summary>
-    internal Tensor Receive(Tensor given)
-    {
-        using (given)
-        {
-            return given.detach().to(device);
-        }
-    }
 
     /// <summary>Returns the elements of a tensor of any device, in order. Waits until they are computed.</summary>
     internal static T[] Read<T>(Tensor tensor)

@@ -104,6 +104,11 @@ internal static unsafe class LibTorch
         return address;
     }
 
+    /// <summary>Returns the memory of a contiguous tensor on the CPU. Unlike TorchSharp's <c>bytes</c>, it may have 2 GiB or more.</summary>
+    public static Span<T> Elements<T>(Tensor tensor)
+        where T : unmanaged =>
+        new((void*)Pointer(tensor), checked((int)(tensor.NumberOfElements * tensor.ElementSize / sizeof(T))));
+
     private static void Check(int code, string what)
     {
         if (code != 0)

@@ -7,17 +7,17 @@ public sealed class ScriptedKillTests
     private const int Length = 20_000;
 
     /// <summary>
-    /// Collective operations of updates 6 to 8. In each update, operation 0 sums the statistics of
-    /// the loss, and operation 1 gathers network outputs. The operations from 2 on sum the gradients.
+    /// Collective operations of updates 6 to 8. In each update, the first operations sum the statistics of
+    /// the loss and gather network outputs. The later ones sum the gradients.
     /// </summary>
     private static readonly Operation[] _operations =
     [
-        new(6, 2),
+        new(6, ScriptedKill.FirstGradientBucket),
         new(7, 0),
         new(7, 1),
-        new(7, 2),
-        new(7, 3),
-        new(8, 2),
+        new(7, ScriptedKill.FirstGradientBucket),
+        new(7, ScriptedKill.FirstGradientBucket + 1),
+        new(8, ScriptedKill.FirstGradientBucket),
     ];
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -53,7 +53,7 @@ public sealed class ScriptedKillTests
 
             return default;
         });
-        Assert.Equal((new Operation(7, 2), "ended"), ended[1]);
+        Assert.Equal((new Operation(7, ScriptedKill.FirstGradientBucket), "ended"), ended[1]);
         Assert.All([ended[0], ended[2]], other => Assert.StartsWith("silo/", other.Item2, StringComparison.Ordinal));
     }
 

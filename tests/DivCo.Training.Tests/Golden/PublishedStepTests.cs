@@ -60,10 +60,7 @@ public sealed class PublishedStepTests
             var results = new Dictionary<string, float[]>();
             foreach (var (number, update) in task.Updates.Index())
             {
-                var sum = new UpdateRunner(task, update, communicator, ActivationMemory.AllShards).Run(
-                    number,
-                    stop: false
-                );
+                var sum = new UpdateRunner(task, communicator, ActivationMemory.AllShards).Run(update, number);
                 foreach (var (metric, value) in sum.Losses.Read())
                 {
                     results[$"loss{number}.{metric}"] = [(float)value];

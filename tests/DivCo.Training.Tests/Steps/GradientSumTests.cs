@@ -1,4 +1,3 @@
-using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Training.Steps;
 using DivCo.Training.Torch;
@@ -8,37 +7,65 @@ namespace DivCo.Training.Tests.Steps;
 
 public sealed class GradientSumTests
 {
-    [Fact]
-    public void Buckets_that_cross_during_the_exchange_add_up_to_the_bits_of_one_rank()
+    /// <summary>The vector is longer than two buckets of the exchange. Its first element is -0 in all shards, and must stay so.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void Shards_add_up_to_the_bits_of_a_binary_tree(int ranks)
     {
-        Assert.Equal(Sum(ranks: 1), Sum(ranks: 3));
-
-        static float[] Sum(int ranks) => Ranks.Run(ranks, communicator =>
+        const int length = (2 << 20) + 5;
+        var shards = Enumerable.Range(0, 5).Select(Values).ToArray();
+        var expected = Enumerable
+            .Range(0, length)
+            .Select(i => shards[0][i] + shards[1][i] + (shards[2][i] + shards[3][i]) + shards[4][i])
+            .Select(BitConverter.SingleToInt32Bits)
+            .ToArray();
+        var sums = Ranks.Run(ranks, communicator =>
+        {
+            using var scope = NewDisposeScope();
+            using var gradient = new GradientSum(length + 100, ComputeDevice.Cpu);
+            using var exchange = new RankExchange(communicator, new ShardGrid(shards.Length, 1), ComputeDevice.Cpu);
+            gradient.Begin(length);
+            var own = ShardRanges.For(shards.Length, ranks, communicator.Rank);
+            foreach (var shard in Enumerable.Range(own.Start, own.Count))
             {
-                const int length = (3 << 20) + 5;
-                using var scope = NewDisposeScope();
-                var grid = new ShardGrid(4, 1);
-                var sum = new GradientSum(
-                    length,
-                    grid,
-                    communicator,
-                    ComputeDevice.Cpu,
-                    ranks > 1 ? SumRoute.Exchange : SumRoute.Local
-                );
-                var own = ShardRanges.For(grid.Count, ranks, communicator.Rank);
-                foreach (var shard in Enumerable.Range(own.Start, own.Count))
-                {
-                    sum.Push(
-                        shard,
-                        ComputeDevice.Cpu.From<float>(
-                            [.. Enumerable.Range(0, length).Select(i => MathF.Sin(i + (0.1f * shard)))],
-                            length
-                        )
-                    );
-                }
+                gradient.Add(shard, sum => sum.add_(ComputeDevice.Cpu.From<float>(shards[shard], length), Layers.One));
+            }
 
-                new Overlap().Run(() => sum.Exchange(new Operation(0, 0)), [.. sum.CopyToHost()]);
-                return ComputeDevice.Read<float>(sum.Result());
-            })[0];
+            var total = exchange.IsAlone ? gradient.Root(shards.Length) : gradient.ReserveTotal();
+            if (!exchange.IsAlone)
+            {
+                exchange.SumGradient(gradient.Nodes, total).Run(0);
+            }
+
+            return ComputeDevice.Read<int>(total);
+        });
+        Assert.All(sums, sum => Assert.True(sum.AsSpan().SequenceEqual(expected)));
+
+        static float[] Values(int shard) =>
+            [float.NegativeZero, .. Enumerable.Range(1, length - 1).Select(i => 1f / (i + (0.1f * shard)))];
+    }
+
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(2, 1)]
+    [InlineData(8, 3)]
+    public void All_updates_share_a_few_buffers(int shards, int buffers)
+    {
+        using var scope = NewDisposeScope();
+        using var gradient = new GradientSum(100, ComputeDevice.Cpu);
+        var addresses = new HashSet<nint>();
+        foreach (var length in (int[])[100, 30, 100])
+        {
+            gradient.Begin(length);
+            for (var shard = 0; shard < shards; shard++)
+            {
+                gradient.Add(shard, sum => addresses.Add(LibTorch.Pointer(sum)));
+            }
+
+            addresses.Add(LibTorch.Pointer(gradient.Root(shards)));
+        }
+
+        Assert.Equal(buffers, addresses.Count);
     }
 }

@@ -120,8 +120,8 @@ public sealed class OverlapTests
             using var replica = folder.Replica(config);
             var task = replica.State.Task;
             task.Begin(0);
-            var runner = new UpdateRunner(task, task.Updates[0], communicator, memory);
-            _ = runner.Run(0, stop: false);
+            using var runner = new UpdateRunner(task, communicator, memory);
+            _ = runner.Run(task.Updates[0], 0);
             return runner.HiddenExchange;
         });
         Assert.Equal(expected, hidden[1] > TimeSpan.Zero);

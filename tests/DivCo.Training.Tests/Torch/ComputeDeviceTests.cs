@@ -42,17 +42,10 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
                 TaskCatalog.Create(config with { DataShards = shards }, dataset, ComputeDevice.Cpu),
                 config.Optimizer
             );
-            var runners = state
-                .Task.Updates.Select(update => new UpdateRunner(
-                    state.Task,
-                    update,
-                    communicator,
-                    ActivationMemory.AllShards
-                ))
-                .ToArray();
+            using var runner = new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards);
             state.Task.Begin(0);
             using var _ = new OperatorCount();
-            Array.ForEach(runners, runner => state.Commit(runner.Run(state.Updates, stop: false)));
+            runner.RunStep(state);
             var started = OperatorCount.Kernels.Values.Sum();
             output.WriteLine($"{task} in {shards}: {OperatorCount.Value} operators, {started} kernels");
             var hasOneDnn = !TorchRuntime.HardwareClass.Contains("onednn off", StringComparison.Ordinal);
@@ -109,21 +102,12 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
             {
                 using var scope = NewDisposeScope();
                 using var state = new TrainingState(TaskCatalog.Create(config, dataset, device), config.Optimizer);
-                var runners = state
-                    .Task.Updates.Select(update => new UpdateRunner(
-                        state.Task,
-                        update,
-                        communicator,
-                        ActivationMemory.AllShards
-                    ))
-                    .ToArray();
+                using var runner = new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards);
                 for (var step = 0; step < steps; step++)
                 {
                     state.Task.Begin(step);
                     state.Task.Inputs.CopyToDevice();
-                    run(step, () =>
-                        Array.ForEach(runners, runner => state.Commit(runner.Run(state.Updates, stop: false)))
-                    );
+                    run(step, () => runner.RunStep(state));
                 }
 
                 return state.Canonical.Sha256(state.Updates);

@@ -252,7 +252,7 @@ public sealed class GradientTests
                 .Updates.Select(
                     (update, i) =>
                     {
-                        var sum = new UpdateRunner(task, update, communicator, memory).Run(i, stop: false);
+                        var sum = new UpdateRunner(task, communicator, memory).Run(update, i);
                         return new StepSums(
                             ComputeDevice.Read<float>(sum.Gradient),
                             [.. sum.NormStatistics.SelectMany(ComputeDevice.Read<float>)],

@@ -159,7 +159,7 @@ public sealed class GradientTests
         {
             using var task = TaskCatalog.Create(config, pairs, ComputeDevice.Cpu);
             task.Begin(Step);
-            var sum = new UpdateRunner(task, task.Updates[0], communicator, memory).Run(0, stop: false);
+            var sum = new UpdateRunner(task, communicator, memory).Run(task.Updates[0], 0);
             return (ComputeDevice.Read<float>(sum.Gradient), sum.Losses.Read());
         });
 }

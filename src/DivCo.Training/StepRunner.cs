@@ -1,0 +1,54 @@
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Training.Steps;
+using TorchSharp;
+
+namespace DivCo.Training;
+
+/// <summary>Runs the steps of one rank. Each update is computed from the shards of all ranks, and then applied to the state.</summary>
+internal sealed class StepRunner(TrainingState state, Communicator communicator, ActivationMemory memory) : IDisposable
+{
+    private readonly UpdateRunner _updates = new(state.Task, communicator, memory);
+
+    /// <inheritdoc cref="UpdateRunner.HiddenExchange"/>
+    public TimeSpan HiddenExchange => _updates.HiddenExchange;
+
+    /// <summary>Runs one step, or the rest of an interrupted one.</summary>
+    /// <param name="stopRequested">Returns true if all ranks should stop after this step. Called only on rank 0.</param>
+    /// <returns>True if rank 0 has asked all ranks to stop.</returns>
+    /// <exception cref="PeerLostException">Another rank is lost. The state is that after its last complete update.</exception>
+    public bool Run(Func<bool> stopRequested, CancellationToken abort)
+    {
+        var (wantsStop, agreed) = (false, (bool?)null);
+        state.Task.Begin(state.Step);
+        state.Task.Inputs.CopyToDevice();
+        do
+        {
+            abort.ThrowIfCancellationRequested();
+            wantsStop |= communicator.Rank == 0 && stopRequested();
+            using var scope = torch.NewDisposeScope();
+            Commit(state.Apply(state.Next, _updates.Run(state.Task.Updates[state.Next], Communicate)));
+        } while (state.Next != 0);
+        state.Task.Begin(state.Step); // frees the last step's activations before samples and metrics need memory
+        return agreed ?? wantsStop;
+
+        void Communicate(Exchange exchange)
+        {
+            // The ranks wait for each other here anyway. And if one is lost, the step isn't complete yet.
+            if (state.Next == state.Task.Updates.Count - 1)
+            {
+                agreed ??= RankExchange.ShareStop(communicator, state.Updates, wantsStop);
+            }
+
+            exchange.Run(state.Updates);
+        }
+    }
+
+    public void Dispose() => _updates.Dispose();
+
+    private void Commit(UpdateLosses losses)
+    {
+        state.Commit(losses);
+        communicator.Kill?.TriggerAt(communicator.Device, state.Updates - 1, KillPhase.AfterCommit);
+    }
+}

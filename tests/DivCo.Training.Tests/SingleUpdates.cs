@@ -1,0 +1,23 @@
+using DivCo.Training.Steps;
+using DivCo.Training.Tasks;
+
+namespace DivCo.Training.Tests;
+
+/// <summary>Shortcuts for tests that run updates one by one, without a training loop.</summary>
+internal static class SingleUpdates
+{
+    /// <param name="number">The number of the update in the trial.</param>
+    public static UpdateSum Run(this UpdateRunner runner, GanUpdate update, long number) =>
+        runner.Run(update, exchange => exchange.Run(number));
+
+    public static void Commit(this TrainingState state, UpdateSum sum) => state.Commit(state.Apply(state.Next, sum));
+
+    /// <summary>Computes and applies the updates of the step that the task has begun.</summary>
+    public static void RunStep(this UpdateRunner runner, TrainingState state)
+    {
+        foreach (var update in state.Task.Updates)
+        {
+            state.Commit(runner.Run(update, state.Updates));
+        }
+    }
+}
