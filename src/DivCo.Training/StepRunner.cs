@@ -5,13 +5,22 @@ using TorchSharp;
 
 namespace DivCo.Training;
 
-/// <summary>Runs the steps of one rank. Each update is computed from the shards of all ranks, and then applied to the state.</summary>
+/// <summary>
+/// Runs the steps of one rank. Each update is computed from the shards of all ranks, and then applied to the state. A GPU can replay a step as CUDA
+/// graphs instead, with the same bits.
+/// </summary>
 internal sealed class StepRunner(TrainingState state, Communicator communicator, ActivationMemory memory) : IDisposable
 {
     private readonly UpdateRunner _updates = new(state.Task, communicator, memory);
+    private StepGraphs? _graphs;
 
     /// <inheritdoc cref="UpdateRunner.HiddenExchange"/>
     public TimeSpan HiddenExchange => _updates.HiddenExchange;
+
+    /// <summary>Lets later steps run as CUDA graphs, if the device is a GPU.</summary>
+    /// <inheritdoc cref="StepGraphs" path="/param"/>
+    public void UseGraphs(int steps, Action<string?> tested) =>
+        _graphs = state.Task.Device.Gpu is null ? null : new StepGraphs(state, LaunchStep, steps, tested);
 
     /// <summary>Runs one step, or the rest of an interrupted one.</summary>
     /// <param name="stopRequested">Returns true if all ranks should stop after this step. Called only on rank 0.</param>
@@ -20,14 +29,22 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
         var (wantsStop, agreed) = (false, (bool?)null);
+        var hooks = new StepHooks(Communicate, Commit);
+        var graph = state.Next == 0 ? _graphs?.Find() : null;
         state.Task.Begin(state.Step);
         state.Task.Inputs.CopyToDevice();
         do
         {
             abort.ThrowIfCancellationRequested();
             wantsStop |= communicator.Rank == 0 && stopRequested();
-            using var scope = torch.NewDisposeScope();
-            Commit(state.Apply(state.Next, _updates.Run(state.Task.Updates[state.Next], Communicate)));
+            if (graph is null)
+            {
+                LaunchUpdate(state.Next, hooks);
+            }
+            else
+            {
+                graph.Replay(hooks);
+            }
         } while (state.Next != 0);
         state.Task.Begin(state.Step); // frees the last step's activations before samples and metrics need memory
         return agreed ?? wantsStop;
@@ -44,7 +61,26 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
         }
     }
 
-    public void Dispose() => _updates.Dispose();
+    public void Dispose()
+    {
+        _graphs?.Dispose();
+        _updates.Dispose();
+        state.Task.Inputs.Forget(); // in the next run, this worker may have other shards
+    }
+
+    private void LaunchStep(StepHooks hooks)
+    {
+        for (var index = 0; index < state.Task.Updates.Count; index++)
+        {
+            LaunchUpdate(index, hooks);
+        }
+    }
+
+    private void LaunchUpdate(int index, StepHooks hooks)
+    {
+        using var scope = torch.NewDisposeScope();
+        hooks.Applied(state.Apply(index, _updates.Run(state.Task.Updates[index], hooks.Exchange)));
+    }
 
     private void Commit(UpdateLosses losses)
     {

@@ -90,6 +90,11 @@ public static class TrainingLoop
         TorchRuntime.EnterThread();
         var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
         using var steps = new StepRunner(state, communicator, run.ActivationMemory);
+        if (run.UsesGraphs)
+        {
+            steps.UseGraphs(config.Steps, run.GraphTested);
+        }
+
         var isFirst = communicator.Rank == 0;
         var evaluation = run.Evaluation is { } wanted
             ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, results)

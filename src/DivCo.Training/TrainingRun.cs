@@ -22,6 +22,15 @@ public sealed record TrainingRun
     /// </summary>
     public required ActivationMemory ActivationMemory { get; init; }
 
+    /// <summary>True if a GPU replays its steps as CUDA graphs. The choice doesn't affect the results, so it can differ between ranks.</summary>
+    public bool UsesGraphs { get; init; } = true;
+
+    /// <summary>
+    /// Called on the training thread after a CUDA graph was captured and tested. The argument is null if the graph is used. Otherwise it's the
+    /// reason why this rank continues without graphs.
+    /// </summary>
+    public Action<string?> GraphTested { get; init; } = _ => { };
+
     /// <summary>The connection of this rank to the other ranks. Only the training uses it. The caller disposes it.</summary>
     public required Communicator Communicator { get; init; }
 

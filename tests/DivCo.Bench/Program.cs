@@ -71,6 +71,22 @@ internal static class Program
                 BenchOptions.Repeats,
             }.WithAction(invoke, StepBench.RunAsync),
             new Command(
+                "gpu-step",
+                "Measure the launches, waits and host time of a task's step on a null GPU; reference: eager PyTorch."
+            )
+            {
+                GpuStepBench.TaskName,
+                BenchOptions.Steps,
+                BenchOptions.Repeats,
+            }.WithAction(invoke, GpuStepBench.RunAsync),
+            new Command(GpuStepBench.ChildName, "Used by 'divco-bench gpu-step': trains on a null GPU.")
+            {
+                GpuStepBench.TaskName,
+                GpuStepBench.WithoutGraphs,
+            }
+                .Hidden()
+                .WithAction(invoke, GpuStepBench.TrainAsync),
+            new Command(
                 "scaling",
                 "Measure steps on different numbers of workers; reference: the same number of independent processes."
             )

@@ -39,6 +39,8 @@ internal sealed class OverlappingUpdates : GanTask
 
     public override void Begin(int step) => Inputs.Begin(step);
 
+    public override int KindOf(int step) => 0;
+
     public override void Release(int shard) { }
 
     public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents) =>

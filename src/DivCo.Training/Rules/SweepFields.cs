@@ -164,6 +164,14 @@ public static class SweepFields
             Default = SweepSpecRules.AllShards,
         },
         new(
+            "resources.cuda_graphs",
+            new FieldRule.Truth(),
+            "Replay the steps on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights."
+        )
+        {
+            Default = new("true"),
+        },
+        new(
             "resources.priority",
             new FieldRule.Range(-1000, 1000),
             "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."

@@ -36,6 +36,12 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     public abstract void Begin(int step);
 
     /// <summary>
+    /// Returns a number that is the same for steps that launch the same kernels with the same arguments, so that they can share a CUDA graph.
+    /// Everything else that depends on the step must come from <see cref="Inputs"/>, as a tensor.
+    /// </summary>
+    public abstract int KindOf(int step);
+
+    /// <summary>
     /// Returns a function that does part of a later update's work for a shard in advance, and caches the result. The function can run while the ranks
     /// still exchange the gradients of the current update, because the result doesn't depend on the current update. Null if there is nothing to do in
     /// advance.

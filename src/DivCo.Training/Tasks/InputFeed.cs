@@ -49,20 +49,23 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     public void CopyToDevice()
     {
         var began = Stopwatch.GetTimestamp();
-        foreach (var (name, copy) in _onDevice.ToArray())
+        foreach (var (name, copy) in _onDevice)
         {
-            if (copy.LastUse >= _step - 1)
-            {
-                _ = Fetch(name, copy.Fill);
-                continue;
-            }
-
-            // This worker didn't use the inputs in the last step, so their shard now belongs to another worker.
-            Array.ForEach(copy.Tensors, tensor => tensor.Dispose());
-            _onDevice.Remove(name);
+            _ = Fetch(name, copy.Fill);
         }
 
         Waited += Stopwatch.GetElapsedTime(began);
+    }
+
+    /// <summary>Stops preparing the inputs that earlier steps have asked for, and frees their device memory. No CUDA graph may use it any more.</summary>
+    public void Forget()
+    {
+        foreach (var tensor in _onDevice.Values.SelectMany(copy => copy.Memories).SelectMany(tensors => tensors))
+        {
+            tensor.Dispose();
+        }
+
+        _onDevice.Clear();
     }
 
     /// <summary>Returns inputs of the current step on the device. Callers must not change them.</summary>
@@ -71,15 +74,11 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     public Tensor[] GetOrCreate(object name, Func<int, Tensor[]> fill)
     {
         var began = Stopwatch.GetTimestamp();
-        var inputs = device.KeepsInputs ? Use(Fetch(name, fill)) : fill(_step);
+        var inputs = device.KeepsInputs
+            ? Array.ConvertAll(Fetch(name, fill).Tensors, tensor => tensor.detach())
+            : fill(_step);
         Waited += Stopwatch.GetElapsedTime(began);
         return inputs;
-
-        Tensor[] Use(DeviceCopy copy)
-        {
-            copy.LastUse = _step;
-            return Array.ConvertAll(copy.Tensors, tensor => tensor.detach());
-        }
     }
 
     public void Dispose()
@@ -91,12 +90,7 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
 
         _inputs.Clear();
-        foreach (var tensor in _onDevice.Values.SelectMany(input => input.Tensors))
-        {
-            tensor.Dispose();
-        }
-
-        _onDevice.Clear();
+        Forget();
         if (Array.TrueForAll(_threads, thread => thread.Join(_timeout)))
         {
             _ahead.Dispose();
@@ -130,7 +124,7 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         {
             var filled = InputOf(_step).Fill();
             _ahead.Add(InputOf(_step + 1));
-            (copy.Step, copy.Tensors) = (_step, Send(filled, copy.Tensors));
+            (copy.Step, copy.Tensors) = (_step, Send(filled, copy.Memories));
         }
 
         return copy;
@@ -148,22 +142,23 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     }
 
     /// <summary>
-    /// Copies inputs to the device without waiting for the copy. Each step reuses the same device memory, which avoids allocations and keeps
-    /// addresses stable for kernels.
+    /// Copies inputs to the device without waiting for the copy. Inputs of the same shapes always go to the same memory, where a CUDA graph expects
+    /// them.
     /// </summary>
-    /// <param name="kept">The device tensors that earlier steps used, to be overwritten. Empty in the first step.</param>
-    private Tensor[] Send(Tensor[] filled, Tensor[] kept)
+    /// <param name="memories">The device tensors that earlier steps used. Gets new ones if none have the right shapes.</param>
+    private Tensor[] Send(Tensor[] filled, List<Tensor[]> memories)
     {
         using var _ = no_grad();
-        if (
-            kept.Length != filled.Length
-            || kept.Zip(filled).Any(pair => !pair.First.shape.SequenceEqual(pair.Second.shape))
-        )
+        var kept = memories.Find(tensors =>
+            tensors.Length == filled.Length
+            && tensors.Zip(filled).All(pair => pair.First.shape.SequenceEqual(pair.Second.shape))
+        );
+        if (kept is null)
         {
-            Array.ForEach(kept, tensor => tensor.Dispose());
             kept = Array.ConvertAll(filled, tensor =>
-                device.Zeros(tensor.shape, tensor.dtype).DetachFromDisposeScope()
+                device.Empty(tensor.shape, tensor.dtype).DetachFromDisposeScope()
             );
+            memories.Add(kept);
         }
 
         try
@@ -203,13 +198,13 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     {
         public Func<int, Tensor[]> Fill => fill;
 
+        /// <summary>One set of tensors for each kind of step in which the inputs have other shapes.</summary>
+        public List<Tensor[]> Memories { get; } = [];
+
         public Tensor[] Tensors { get; set; } = [];
 
         /// <summary>The step that the tensors belong to.</summary>
         public int Step { get; set; } = -1;
-
-        /// <summary>The last step that needed the inputs.</summary>
-        public int LastUse { get; set; }
     }
 
     /// <summary>The inputs with one name for one step, in host memory. The first thread that needs these inputs creates them.</summary>

@@ -109,7 +109,8 @@ internal static unsafe class LibTorch
         where T : unmanaged =>
         new((void*)Pointer(tensor), checked((int)(tensor.NumberOfElements * tensor.ElementSize / sizeof(T))));
 
-    private static void Check(int code, string what)
+    /// <summary>Throws unless a function of the C interface has returned 0.</summary>
+    public static void Check(int code, string what)
     {
         if (code != 0)
         {

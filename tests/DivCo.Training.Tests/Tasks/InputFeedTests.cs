@@ -91,7 +91,7 @@ public sealed class InputFeedTests
 
     /// <summary>If the number of workers changes, this worker no longer computes some of its shards. It must stop preparing their inputs.</summary>
     [Fact]
-    public void Inputs_that_the_last_step_did_not_need_are_no_longer_prepared()
+    public void Forgotten_inputs_are_no_longer_prepared()
     {
         using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         var made = new System.Collections.Concurrent.ConcurrentQueue<int>();
@@ -107,10 +107,11 @@ public sealed class InputFeedTests
                     made.Enqueue(taken);
                     return [ComputeDevice.Cpu.From<float>([taken], 1)];
                 });
+                feed.Forget();
             }
         }
 
-        Assert.True(made.Max() <= 2, $"inputs were made until step {made.Max()}");
+        Assert.True(made.Max() <= 1, $"inputs were made until step {made.Max()}");
     }
 
     [Fact]

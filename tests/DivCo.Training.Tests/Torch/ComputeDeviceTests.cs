@@ -20,12 +20,12 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     /// kernel on a GPU. This limit applies only with oneDNN, because libtorch's own convolutions consist of several operators.
     /// </summary>
     [Theory]
-    [InlineData("class_conditional", 2, 3980, 10100, 635)]
-    [InlineData("class_conditional", 1, 2130, 5600, 343)]
-    [InlineData("paired", 2, 8050, 12700, 1150)]
-    [InlineData("paired", 1, 4090, 6400, 580)]
-    [InlineData("unpaired", 2, 45000, 57200, 6720)]
-    [InlineData("unpaired", 1, 22550, 28700, 3380)]
+    [InlineData("class_conditional", 2, 3980, 10100, 670)]
+    [InlineData("class_conditional", 1, 2130, 5600, 365)]
+    [InlineData("paired", 2, 8050, 12700, 1290)]
+    [InlineData("paired", 1, 4090, 6400, 650)]
+    [InlineData("unpaired", 2, 45000, 57200, 7430)]
+    [InlineData("unpaired", 1, 22550, 28700, 3750)]
     public void A_step_dispatches_no_more_operators_than_it_needs(
         string task,
         int shards,
@@ -55,62 +55,27 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         });
     }
 
-    /// <summary>
-    /// A CUDA graph repeats recorded kernels with the same arguments and addresses. So every value
-    /// that changes between steps, even the learning rate, must be in memory at a fixed address.
-    /// </summary>
     [Theory]
     [InlineData("class_conditional")]
     [InlineData("paired")]
     [InlineData("unpaired")]
     [Trait("speed", "long")]
-    public void Each_step_runs_the_same_kernels_on_the_same_memory(string task)
+    public void Inputs_that_are_prepared_as_for_a_GPU_give_the_same_hash(string task)
     {
-        const int steps = 3;
         var (trial, dataset) = Trials().Single(trial => trial.Config.Task == task);
-        var config = trial with
-        {
-            DataShards = 1,
-            Augment = task == "class_conditional",
-            Optimizer = trial.Optimizer with { Schedule = LearningRateSchedule.Linear(1, steps) },
-        };
-        var expected = Run(ComputeDevice.Cpu, (_, step) => step());
-        using var trace = new OperatorTrace();
+        var config = trial with { DataShards = 1, Augment = task == "class_conditional" };
+        Assert.Equal(Run(ComputeDevice.Cpu), Run(LikeGpu));
 
-        // Don't record the first step, because it allocates the memory.
-        var actual = Run(LikeGpu, (number, step) =>
-        {
-            if (number == 0)
+        string Run(ComputeDevice device) => Ranks.Run(1, communicator =>
             {
-                step();
-            }
-            else
-            {
-                trace.Record(step);
-            }
-        });
-        Assert.Equal(expected, actual);
-        var recordings = trace.Finish();
-        Assert.Equal(steps - 1, recordings.Count);
-        Assert.True(recordings[0].Operators.Count > 1000);
-        Assert.Equal(recordings[0].Operators, recordings[1].Operators);
-        Assert.True(recordings[0].Memory.Count() > 5);
-        Assert.Equal(recordings[0].Memory, recordings[1].Memory);
-
-        // Returns the hash of the state after all steps.
-        string Run(ComputeDevice device, Action<int, Action> run) => Ranks.Run(1, communicator =>
-            {
-                using var scope = NewDisposeScope();
-                using var state = new TrainingState(TaskCatalog.Create(config, dataset, device), config.Optimizer);
-                using var runner = new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards);
-                for (var step = 0; step < steps; step++)
+                using var replica = new TrainingReplica(config, dataset, device);
+                using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+                while (replica.Step < 3)
                 {
-                    state.Task.Begin(step);
-                    state.Task.Inputs.CopyToDevice();
-                    run(step, () => runner.RunStep(state));
+                    steps.Run(() => false, TestContext.Current.CancellationToken);
                 }
 
-                return state.Canonical.Sha256(state.Updates);
+                return replica.Sha256();
             })[0];
     }
 

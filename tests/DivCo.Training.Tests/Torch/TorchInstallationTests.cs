@@ -205,7 +205,7 @@ public sealed class TorchInstallationTests : IDisposable
             [
                 "-noColor",
                 "-method",
-                $"*.{nameof(ComputeDeviceTests.Each_step_runs_the_same_kernels_on_the_same_memory)}",
+                $"*.{nameof(ComputeDeviceTests.Inputs_that_are_prepared_as_for_a_GPU_give_the_same_hash)}",
             ]
         )
         {
@@ -217,14 +217,12 @@ public sealed class TorchInstallationTests : IDisposable
         process.WaitForExit();
         Assert.True(process.ExitCode == 0, output);
 
-        const string own = "lgamma"; // only the test that runs in the other process calls it
         var called = Directory
             .EnumerateFiles(_folder, "calls.*")
             .SelectMany(File.ReadLines)
             .Where(line => line.Contains("libLibTorchSharp.so [0] to ", StringComparison.Ordinal))
             .Select(line => line.Split('`', '\'')[1])
             .Where(name => name.StartsWith("_ZN2at4_ops", StringComparison.Ordinal))
-            .Where(name => !name.Contains(own, StringComparison.Ordinal))
             .ToHashSet();
         Assert.True(called.Count > 50);
         Assert.Empty(called.Except(TorchInstallation.RequiredFunctions()));

@@ -157,6 +157,10 @@ internal static class QuorumLifecycle
             );
         }
 
+        var warning = state
+            .Members.Zip(reports, (member, report) => report?.Warning is { } text ? $"; {member.Id} {text}" : null)
+            .FirstOrDefault(text => text is not null);
+
         // 2. Finish if all members are done. If they stopped because their servers are shutting down, give the devices back instead.
         if (!view.Stop && reports.All(report => report is { Phase: QuorumMemberPhase.Stopped, Leaving: true }))
         {
@@ -171,7 +175,7 @@ internal static class QuorumLifecycle
                 {
                     Phase = QuorumPhase.Finished,
                     Since = view.Now,
-                    Reason = reports[0]!.Reason,
+                    Reason = reports[0]!.Reason + warning,
                 };
                 return new QuorumDecision(finished, [], FindLost(view), finished.Reason);
             }
@@ -214,7 +218,10 @@ internal static class QuorumLifecycle
             leaving.Count == 0
                 ? state.Reason
                 : $"{state.Reason}; {QuorumFormation.ListIds(leaving)} can't leave yet, because fewer than {wanted.Min} workers would remain";
-        return new QuorumDecision(state, commands, [.. FindLost(view), .. idle], reason) { Obstacle = obstacle };
+        return new QuorumDecision(state, commands, [.. FindLost(view), .. idle], reason + warning)
+        {
+            Obstacle = obstacle,
+        };
     }
 
     private static QuorumDecision Begin(

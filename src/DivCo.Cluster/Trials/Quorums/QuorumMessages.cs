@@ -110,6 +110,9 @@ public sealed record QuorumReport(
     /// </summary>
     public Obstacle? Obstacle { get; init; }
 
+    /// <summary>Something that makes the worker slower, but doesn't stop it. Completes a sentence that starts with the worker. Null if there is nothing.</summary>
+    public string? Warning { get; init; }
+
     /// <summary>
     /// Number of updates that the worker has finished so far. Unlike <see cref="Commit"/>, it also changes while the worker trains.
     /// </summary>

@@ -82,6 +82,8 @@ internal static partial class DeviceFailure
     )]
     private static partial Regex GpuMemory();
 
+    public static bool IsOutOfMemory(Exception failure) => IsOutOfMemory(failure.Message);
+
     private static bool IsOutOfMemory(string message) =>
         GpuMemory().IsMatch(message)
         || CpuMemory().IsMatch(message)

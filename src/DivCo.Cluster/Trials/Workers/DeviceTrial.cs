@@ -38,6 +38,8 @@ internal sealed class DeviceTrial(
     );
     private readonly OutputGate _output = new();
     private ActivationMemory _activations = Choice.Parse<ActivationMemory>(ticket.Resources.ActivationMemory);
+    private bool _hasGraphs;
+    private volatile string? _graphFailure;
     private TrainingReplica? _replica;
     private TrialEvaluation? _evaluation;
     private string? _notEvaluated;
@@ -47,6 +49,8 @@ internal sealed class DeviceTrial(
     public WorkerTicket Ticket => ticket;
 
     public Obstacle? Obstacle => _output.Obstacle is { } text ? new Obstacle(text) : null;
+
+    public string? Warning => _graphFailure is { } reason ? $"trains without CUDA graphs: {reason}" : null;
 
     public long Updates => _replica?.Updates ?? 0;
 
@@ -137,6 +141,12 @@ internal sealed class DeviceTrial(
                     .Count
                 : 0;
             Dispose();
+            if (_hasGraphs && DeviceFailure.IsOutOfMemory(e))
+            {
+                OnGraphTested("they left too little of the GPU's memory");
+                return new DeviceExit(QuorumExit.Failed, null, "out of GPU memory; retrying without CUDA graphs");
+            }
+
             (var exit, var reason, _activations) = DeviceFailure.Classify(e, shards, _activations);
             return new DeviceExit(exit, null, reason);
         }
@@ -227,12 +237,24 @@ internal sealed class DeviceTrial(
             );
     }
 
+    private void OnGraphTested(string? failure)
+    {
+        (_hasGraphs, _graphFailure) = (failure is null, failure);
+        if (failure is not null)
+        {
+            log.LogWarning("{Trial}: {Device} {Warning}", ticket.TrialId, _assignment!.Member.Id, Warning);
+            Notify();
+        }
+    }
+
     /// <summary>Returns a run that reports nothing and never stops early.</summary>
     private TrainingRun CreateRun(Communicator communicator) =>
         new()
         {
             Replica = _replica!,
             ActivationMemory = _activations,
+            UsesGraphs = _graphFailure is null && ticket.Resources is not { HasCudaGraphs: true, CudaGraphs: false },
+            GraphTested = OnGraphTested,
             Communicator = communicator,
             Checkpoints = _checkpoints,
             SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,

@@ -12,6 +12,9 @@ internal interface IDeviceTrial : IDisposable
     /// <summary>Why training is paused, for example because the disk is full. Null if it isn't paused.</summary>
     Obstacle? Obstacle { get; }
 
+    /// <inheritdoc cref="QuorumReport.Warning"/>
+    string? Warning => null;
+
     /// <summary>
     /// Number of updates (optimizer steps of one network) that the device has finished. Other threads may read it while the device trains.
     /// </summary>

@@ -99,6 +99,7 @@ internal sealed class TrainingSession : IDisposable
             return _participant.Report with
             {
                 Obstacle = _trial!.Obstacle,
+                Warning = _trial.Warning,
                 Updates = _trial.Updates,
             };
         }

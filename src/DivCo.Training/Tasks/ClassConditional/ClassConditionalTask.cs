@@ -74,6 +74,8 @@ internal sealed class ClassConditionalTask : GanTask
         _step = step;
     }
 
+    public override int KindOf(int step) => _latents.ContrastedAt(step);
+
     /// <summary>
     /// Returns work that generates the shard's images. The work can run early, because the discriminator's update doesn't change the generator.
     /// </summary>

@@ -135,7 +135,12 @@ internal sealed class ExportedNetwork
             var fullName = $"{prefix}.{name}";
             if (tensor.Type != ScalarType.Float32 || spec.TensorConstant is not null)
             {
-                return _ => tensor.ToTensor(device); // The network may change the tensor, so each call gets a new one.
+                // The network may change the tensor, so each call gets a copy. It's made on the device, because a CUDA graph can't upload.
+                var kept = new Lazy<Tensor>(
+                    () => tensor.ToTensor(device).DetachFromDisposeScope(),
+                    LazyThreadSafetyMode.PublicationOnly
+                );
+                return _ => kept.Value.clone();
             }
 
             var isParameter = spec.Parameter is not null && tensor.IsTrained;

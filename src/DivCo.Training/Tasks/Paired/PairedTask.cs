@@ -16,6 +16,7 @@ internal sealed class PairedTask : GanTask
     private readonly TrainingConfig _config;
     private readonly ImagePairs _pairs;
     private readonly PairedNetworks _networks;
+    private readonly ShardLatents _latents;
     private readonly ShardBatch _batch;
     private readonly DiversityTerms _terms;
 
@@ -28,14 +29,8 @@ internal sealed class PairedTask : GanTask
         (_config, _pairs) = (config, pairs);
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
         _networks = new PairedNetworks(config, pairs.InputChannels, device);
-        _batch = new ShardBatch(
-            config,
-            _networks,
-            pairs,
-            new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode),
-            Grid,
-            Inputs
-        );
+        _latents = new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode);
+        _batch = new ShardBatch(config, _networks, pairs, _latents, Grid, Inputs);
         Updates = [new PairedUpdate(config, _networks, _batch, _terms)];
     }
 
@@ -53,6 +48,8 @@ internal sealed class PairedTask : GanTask
     public override int LatentDim => _config.Model.LatentDim;
 
     public override void Begin(int step) => Inputs.Begin(step);
+
+    public override int KindOf(int step) => _latents.ContrastedAt(step);
 
     public override void Release(int shard)
     {

@@ -25,6 +25,9 @@ internal sealed class ShardCodes(
     /// <inheritdoc cref="GanUpdate.ContrastShare"/>
     public double ContrastShare => _latents.ContrastShareAt(feed.Step);
 
+    /// <inheritdoc cref="ShardLatents.ContrastedAt"/>
+    public int ContrastedAt(int step) => _latents.ContrastedAt(step);
+
     /// <summary>Returns the order of the shard's latents in this step.</summary>
     public LatentRows RowsOf(int shard) => _latents.RowsAt(feed.Step, shard);
 

@@ -107,6 +107,8 @@ internal sealed class UnpairedTask : GanTask
         Inputs.Begin(step);
     }
 
+    public override int KindOf(int step) => _codes.ContrastedAt(step);
+
     public override void Release(int shard)
     {
         if (_passes.Remove(shard, out var pass))

@@ -1,0 +1,146 @@
+using System.Collections.Concurrent;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Tests;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Steps;
+using DivCo.Training.Tests.Tasks.Exported;
+using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests.OnNullGpu;
+
+/// <summary>A small trial whose steps are of two kinds, in turns.</summary>
+internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
+{
+    /// <summary>Returns whether a rank uses CUDA graphs.</summary>
+    public Func<int, bool> UsesGraphs { get; init; } = _ => true;
+
+    public ActivationMemory Memory { get; init; }
+
+    /// <summary>Returns a trial with a falling learning rate and a running average. Both kinds of step are captured, and replayed twice.</summary>
+    public static GpuTrial Create(string name, int dataShards = 1, int negativeShards = 1)
+    {
+        var classes = TestTrials.Config(dataShards, negativeShards);
+        var (config, data) = name switch
+        {
+            "classes" => (classes, (Dataset)TestTrials.Modes),
+            "every option" => (
+                classes.With(Terms.All) with
+                {
+                    Model = classes.Model with { Norm = Norm.Instance, SpectralNorm = true },
+                    Precision = Precision.Bf16,
+                    R1 = 1,
+                    Augment = true,
+                },
+                TestTrials.Modes
+            ),
+            "own networks" => (
+                classes with
+                {
+                    // The generator has batch norm and dropout, the discriminator batch norm and spectral norm.
+                    Model = classes.Model with
+                    {
+                        Generator = ExportedNetworks.PathOf("dropout.pt2"),
+                        Discriminator = ExportedNetworks.PathOf("discriminator.pt2"),
+                    },
+                },
+                TestTrials.Modes
+            ),
+            "paired" => (PairedTrials.Config(dataShards, negativeShards), PairedTrials.Waves),
+            "unpaired" => (UnpairedTrials.Config(dataShards, negativeShards), UnpairedTrials.Waves),
+            _ => throw new ArgumentOutOfRangeException(nameof(name)),
+        };
+
+        // A shard of negatives needs a contrasted sample in every step, so there the steps have two such samples and one, in turns.
+        var samples = config.Task == "class_conditional" ? 2 : 1;
+        (samples, var every) = negativeShards > 1 ? (3, 2) : (samples, 2 * samples);
+        return new GpuTrial(
+            config with
+            {
+                BatchSize = samples * dataShards,
+                Negatives = 2,
+                ContrastEvery = every,
+                Steps = 6,
+                CheckpointEvery = 5,
+                Optimizer = config.Optimizer with { Average = 0.9, Schedule = LearningRateSchedule.Linear(3, 6) },
+            },
+            data
+        );
+    }
+
+    /// <summary>Runs a function for each rank. Ranks of different servers are connected by gRPC, like those of different processes.</summary>
+    /// <param name="processes">Number of ranks in each server.</param>
+    public static async Task<T[]> RunRanks<T>(int[] processes, Func<Communicator, T> run)
+    {
+        var servers = await ExchangeServer.StartManyAsync(processes.Length);
+        try
+        {
+            var ofRanks = servers.Zip(processes, Enumerable.Repeat).SelectMany(server => server).ToArray();
+            var quorum = ExchangeServer.QuorumOf(ofRanks);
+            var cancel = TestContext.Current.CancellationToken;
+            return await Task.WhenAll(
+                ofRanks.Select(
+                    (server, rank) =>
+                        Task.Factory.StartNew(
+                            () =>
+                            {
+                                using var communicator = server.Hub.Join(
+                                    quorum,
+                                    rank,
+                                    ExchangeTimeouts.Default,
+                                    cancel
+                                );
+                                return run(communicator);
+                            },
+                            cancel,
+                            TaskCreationOptions.LongRunning,
+                            TaskScheduler.Default
+                        )
+                )
+            );
+        }
+        finally
+        {
+            await Task.WhenAll(servers.Select(server => server.DisposeAsync().AsTask()));
+        }
+    }
+
+    /// <summary>Trains with the real loop, and checks that all ranks end with the same state.</summary>
+    /// <param name="deviceOf">Returns the device of a rank.</param>
+    /// <inheritdoc cref="RunRanks"/>
+    public async Task<Trained> Train(Func<int, ComputeDevice> deviceOf, params int[] processes)
+    {
+        using var folder = new TrainingFolder();
+        var tested = new ConcurrentQueue<string?>();
+        var hashes = await RunRanks(processes, communicator =>
+        {
+            using var replica = new TrainingReplica(Config, Data, deviceOf(communicator.Rank));
+            var run = folder.Rank(replica, communicator) with
+            {
+                ActivationMemory = Memory,
+                UsesGraphs = UsesGraphs(communicator.Rank),
+                GraphTested = tested.Enqueue,
+            };
+            TrainingLoop.Run(run, TestContext.Current.CancellationToken);
+            return replica.Sha256();
+        });
+        Assert.Single(hashes.Distinct());
+        return new Trained(
+            [
+                .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
+                .. from report in folder.Reports
+                from metric in report.Metrics
+                where !StepMetrics.IsAuxiliary(metric.Key)
+                select $"step {report.Step}: {metric.Key} {metric.Value:R}",
+            ],
+            [.. tested]
+        );
+    }
+
+    /// <param name="Results">The hashes of the checkpoints, and the losses of all steps.</param>
+    /// <param name="Tested">The results of all ranks' tests of graphs: null for each graph that is used.</param>
+    internal sealed record Trained(string[] Results, string?[] Tested);
+}

@@ -1,0 +1,243 @@
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Shards;
+using DivCo.Training.Steps;
+using DivCo.Training.Tasks;
+using DivCo.Training.Torch;
+using TorchSharp;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Tests.OnNullGpu;
+
+/// <summary>Tests that CUDA graphs never change a result: neither if they work, nor if they fail, nor if they are wrong.</summary>
+public sealed class StepGraphTests : NullGpuTest
+{
+    [Theory]
+    [InlineData("every option")]
+    [InlineData("own networks")]
+    [InlineData("paired")]
+    public async Task Graphs_give_the_same_checkpoints_and_losses(string name)
+    {
+        var trial = GpuTrial.Create(name);
+        var before = Counters(1);
+        var expected = await WithoutGraphs(trial);
+        Assert.Equal(0, (Counters(1) - before).GraphLaunches);
+        var actual = await trial.Train(_ => Gpu(1), 1);
+        Assert.Equal(new string?[2], actual.Tested);
+        Assert.Equal(expected, actual.Results);
+
+        // Each kind is replayed in its test and in two steps.
+        Assert.Equal(6, (Counters(1) - before).GraphLaunches);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public Task Graphs_give_the_same_checkpoints_and_losses_for_unpaired_images() =>
+        Graphs_give_the_same_checkpoints_and_losses("unpaired");
+
+    /// <summary>Some ranks have only negatives, slices lie across processes, and the ranks disagree about graphs.</summary>
+    [Fact]
+    public async Task Ranks_with_and_without_graphs_give_the_results_of_one_GPU()
+    {
+        var trial = GpuTrial.Create("classes", dataShards: 3, negativeShards: 2) with
+        {
+            UsesGraphs = rank => rank != 2,
+        };
+        var actual = await trial.Train(Gpu, 2, 3);
+        Assert.Equal(new string?[2 * 4], actual.Tested);
+        Assert.Equal(await WithoutGraphs(trial), actual.Results);
+    }
+
+    [Theory]
+    [InlineData("classes")]
+    [InlineData("own networks")]
+    [InlineData("paired")]
+    [InlineData("unpaired")]
+    [Trait("speed", "long")]
+    public async Task One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results(string name)
+    {
+        var trial = GpuTrial.Create(name, dataShards: name == "classes" ? 4 : 2, negativeShards: 2);
+        var expected = await WithoutGraphs(trial);
+        int[][] layouts =
+            name == "classes"
+                ?
+                [
+                    [1],
+                    [2],
+                    [3],
+                    [8],
+                    [1, 1],
+                    [2, 1],
+                    [4, 4],
+                ]
+                :
+                [
+                    [3],
+                    [4, 4],
+                ];
+        foreach (var processes in layouts)
+        {
+            var memory = processes is [3] ? ActivationMemory.OneShard : ActivationMemory.AllShards;
+            var actual = await (trial with { Memory = memory }).Train(Gpu, processes);
+            Assert.Equal(new string?[2 * processes.Sum()], actual.Tested);
+            Assert.Equal(expected, actual.Results);
+        }
+    }
+
+    /// <summary>The second rank fails in the middle of a replayed step. The first one continues alone, from its last complete update.</summary>
+    [Fact]
+    public async Task A_rank_that_loses_its_peer_during_a_replay_continues_to_the_same_hash()
+    {
+        var trial = GpuTrial.Create("classes", dataShards: 2);
+        var config = trial.Config with { ContrastEvery = 1 };
+        using var folder = new TrainingFolder { DeviceOf = Gpu };
+        using var survivor = new TrainingReplica(config, trial.Data, Gpu(0));
+        using var lost = new TrainingReplica(config, trial.Data, Gpu(1));
+        var hub = new ExchangeHub
+        {
+            Kill = ScriptedKill.Parse("device=test/cpu1,update=5,phase=before_send,error=lost"),
+        };
+        var errors = Ranks.Run(
+            2,
+            communicator =>
+                Record.Exception(() =>
+                {
+                    using (communicator)
+                    {
+                        TrainingLoop.Run(
+                            folder.Rank(communicator.Rank == 0 ? survivor : lost, communicator),
+                            TestContext.Current.CancellationToken
+                        );
+                    }
+                }),
+            hub
+        );
+        Assert.IsType<PeerLostException>(errors[0]);
+        Assert.Equal(5, survivor.Updates);
+        Ranks.Run(
+            1,
+            communicator =>
+                TrainingLoop.Run(folder.Rank(survivor, communicator), TestContext.Current.CancellationToken),
+            epoch: 2
+        );
+        Assert.Contains(folder.StateHash, await WithoutGraphs(trial with { Config = config }));
+    }
+
+    /// <summary>If the fault has a number, only that call fails. A capture of this trial has some hundred launches.</summary>
+    [Theory]
+    [InlineData("begin_capture:801:1")]
+    [InlineData("captured_launch:900:150")]
+    [InlineData("captured_malloc:2")]
+    [InlineData("end_capture:901:2")]
+    [InlineData("instantiate:2")]
+    [InlineData("graph_launch:2")]
+    public async Task After_a_failure_the_trial_continues_without_graphs(string fault)
+    {
+        ExpectsProblems = true;
+        var trial = GpuTrial.Create("classes");
+        var expected = await WithoutGraphs(trial);
+        Set("fail", fault);
+        var actual = await trial.Train(_ => Gpu(1), 1);
+        TestContext.Current.TestOutputHelper!.WriteLine(actual.Tested[^1] ?? "");
+        Assert.Equal(actual.Tested[^1], Assert.Single(actual.Tested, failure => failure is not null));
+        Assert.Equal(expected, actual.Results);
+        Assert.DoesNotContain(Log.Problems, problem => problem.Kind == "race");
+    }
+
+    /// <summary>With two workers, the fault shows only in what a rank would send: a graph's test replaces what it receives.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_number_that_the_capture_freezes_is_found_even_if_it_changes_only_late(int workers)
+    {
+        var expected = Train(usesGraphs: false, isFrozen: true);
+        Assert.Equal((expected.Weight, null), Train(usesGraphs: true, isFrozen: false));
+        var (weight, failure) = Train(usesGraphs: true, isFrozen: true);
+        Assert.Equal(expected.Weight, weight);
+        Assert.Mentions(failure!, "2", $"{LateSlope.Steps}");
+
+        (float Weight, string? Failure) Train(bool usesGraphs, bool isFrozen) => Ranks.Run(workers, communicator =>
+            {
+                var task = new LateSlope(Gpu(communicator.Rank), isFrozen);
+                using var state = new TrainingState(task, TestTrials.Config().Optimizer);
+                using var steps = new StepRunner(state, communicator, ActivationMemory.AllShards);
+                List<string?> tested = [];
+                if (usesGraphs)
+                {
+                    steps.UseGraphs(LateSlope.Steps, tested.Add);
+                }
+
+                while (state.Step < LateSlope.Steps)
+                {
+                    steps.Run(() => false, TestContext.Current.CancellationToken);
+                }
+
+                return (ComputeDevice.Read<float>(task.State[0].Buffer)[0], usesGraphs ? Assert.Single(tested) : null);
+            })[0];
+    }
+
+    private static async Task<string[]> WithoutGraphs(GpuTrial trial) =>
+        (await (trial with { UsesGraphs = _ => false }).Train(_ => Gpu(1), 1)).Results;
+
+    /// <summary>A task with one weight, whose loss is the weight times a slope. The slope changes its sign after half of the steps.</summary>
+    private sealed class LateSlope : GanTask
+    {
+        public const int Steps = 20;
+
+        /// <param name="isFrozen">True to pass the slope as an argument of a kernel, which is a bug. False to pass it as an input.</param>
+        public LateSlope(ComputeDevice device, bool isFrozen)
+            : base(device)
+        {
+            State = [new FlatTensors(new TensorLayout([new TensorSpec("w", [1], InitialValue.Constant(0))]), device)];
+            Updates = [new Linear(this, isFrozen)];
+        }
+
+        public override ShardGrid Grid => new(2, 1);
+
+        public override IReadOnlyList<GanUpdate> Updates { get; }
+
+        public override IReadOnlyList<FlatTensors> State { get; }
+
+        public override int Conditions => 1;
+
+        public override int LatentDim => 1;
+
+        public override void Begin(int step) => Inputs.Begin(step);
+
+        public override int KindOf(int step) => 0;
+
+        public override void Release(int shard) { }
+
+        public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents) =>
+            throw new NotSupportedException();
+
+        public override void Dispose()
+        {
+            Inputs.Dispose();
+            State[0].Dispose();
+        }
+
+        private sealed class Linear(LateSlope task, bool isFrozen) : GanUpdate
+        {
+            public override string LossName => "loss";
+
+            public override IReadOnlyList<FlatTensors> Trained => task.State;
+
+            public override int StatisticsLength => 1;
+
+            public override ShardOutput Forward(int shard)
+            {
+                var weight = task.State[0].Leaves["w"].to(float64);
+                using var frozen = Slope(task.Inputs.Step).ToScalar();
+                var input = task.Inputs.GetOrCreate("slope", step =>
+                    [ComputeDevice.Cpu.From<double>([Slope(step)], 1)]
+                )[0];
+                return new ShardOutput(isFrozen ? weight * frozen : weight * input, null, []);
+            }
+
+            public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new("loss", 1, statistics[0])];
+
+            private static double Slope(int step) => step < Steps / 2 ? 1 : -1;
+        }
+    }
+}
