@@ -1,5 +1,7 @@
+using System.Numerics.Tensors;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tests.Tasks.Paired;
@@ -23,29 +25,36 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("pix2pix", Precision.Tf32)]
     [InlineData("cross cycle", Precision.Float32)]
     [InlineData("cycle", Precision.Bf16)]
-    public void A_trial_has_the_losses_of_a_CPU(string trial, Precision precision)
+    public void A_trial_has_the_losses_and_gradients_of_a_CPU(string trial, Precision precision)
     {
         var (config, data) = Trial(trial, dataShards: 1);
         config = config with { Precision = precision };
-        var expected = Train(config, data, _ => ComputeDevice.Cpu).Reports;
+        if (config.Unpaired is not null)
+        {
+            // On a GPU, reflection padding adds up gradients in another order. These tiny networks amplify that a thousandfold in each step.
+            config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };
+        }
+
+        var expected = Train(config, data, _ => ComputeDevice.Cpu);
 
         // Don't use the first GPU, where whatever forgets its device would land.
         var before = Counters(0);
-        var actual = Train(config, data, _ => Gpu(1)).Reports;
+        var actual = Train(config, data, _ => Gpu(1));
         Assert.Equal(0, (Counters(0) - before).Launches);
 
-        // On a GPU, the learning rate is float32 and reflection padding adds in another order. Adam's first steps amplify that. In bf16, CUDA's
-        // autocast also chooses other types than the CPU's. A null GPU computes tf32 as float32.
-        var tolerance = precision == Precision.Bf16 ? 0.05 : 1e-4;
-        Assert.Equal([1, 2], actual.Select(report => report.Step));
-        foreach (var (onCpu, onGpu) in expected.Zip(actual))
+        // In bf16, CUDA's autocast chooses other types than the CPU's. A null GPU computes tf32 as float32.
+        var tolerance = precision == Precision.Bf16 ? 0.05 : 1e-5;
+        Assert.NotEmpty(expected.Losses);
+        Assert.All(expected.Losses, loss =>
+            Assert.Equal(loss.Value, actual.Losses[loss.Key], tolerance * Math.Max(1, Math.Abs(loss.Value)))
+        );
+        if (precision != Precision.Bf16)
         {
-            var losses = onCpu
-                .Metrics.Where(metric => metric.Key.StartsWith("loss", StringComparison.Ordinal))
-                .ToArray();
-            Assert.NotEmpty(losses);
-            Assert.All(losses, loss =>
-                Assert.Equal(loss.Value, onGpu.Metrics[loss.Key], tolerance * Math.Max(1, Math.Abs(loss.Value)))
+            Assert.InRange(
+                TensorPrimitives.Distance(expected.Gradients, actual.Gradients)
+                    / TensorPrimitives.Norm(expected.Gradients),
+                0,
+                1e-4
             );
         }
 
@@ -61,8 +70,8 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("cross cycle", Precision.Bf16)]
     [InlineData("cycle", Precision.Float32)]
     [Trait("speed", "long")]
-    public void A_translation_has_the_losses_of_a_CPU_in_the_other_precisions(string trial, Precision precision) =>
-        A_trial_has_the_losses_of_a_CPU(trial, precision);
+    public void A_translation_equals_that_of_a_CPU_in_the_other_precisions(string trial, Precision precision) =>
+        A_trial_has_the_losses_and_gradients_of_a_CPU(trial, precision);
 
     [Fact]
     public void One_two_three_and_eight_GPUs_give_one_hash()
@@ -145,7 +154,7 @@ public sealed class GpuTrainingTests : NullGpuTest
         };
     }
 
-    private static TrainingFolder Train(
+    private static Result Train(
         TrainingConfig config,
         Dataset data,
         Func<int, ComputeDevice> deviceOf,
@@ -160,6 +169,18 @@ public sealed class GpuTrainingTests : NullGpuTest
             Hub = hub,
         };
         folder.Run(config with { Steps = 2, CheckpointEvery = 2, ReportEvery = 1 }, workers);
-        return folder;
+        using var file = File.OpenRead(Path.Combine(folder.Written[^1].Path, CheckpointReader.OptimizerFile));
+        var moments = Safetensors
+            .Read(file, file.Length)
+            .Where(tensor => tensor.Name.EndsWith(".exp_avg", StringComparison.Ordinal));
+        var losses = folder.Reports.SelectMany(report =>
+            report
+                .Metrics.Where(metric => metric.Key.StartsWith("loss", StringComparison.Ordinal))
+                .Select(loss => ($"{loss.Key} of step {report.Step}", loss.Value))
+        );
+        return new(folder.StateHash, losses.ToDictionary(), [.. moments.SelectMany(tensor => tensor.Values.ToArray())]);
     }
+
+    /// <param name="Gradients">Adam's running average of all gradients.</param>
+    private sealed record Result(string StateHash, Dictionary<string, double> Losses, float[] Gradients);
 }
