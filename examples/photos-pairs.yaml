@@ -2,7 +2,7 @@
 #
 #   pairs/train/*.png
 #
-# Then 'divco generate SWEEP/0 --input sketch.png' translates a new image in several ways. For two CPU cores: a minute or two.
+# Then 'divco generate SWEEP/0 --input sketch.png --count 8' translates a new image in several ways. For two CPU cores: a minute or two.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: pairs}

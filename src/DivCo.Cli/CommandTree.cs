@@ -167,16 +167,24 @@ internal static class CommandTree
                     Arguments.To,
                 }.WithAction(invoke, SampleCommands.DownloadAsync),
             },
-            new Command("generate", "Generate images from a checkpoint, as PNG files and one overview picture.")
+            new Command(
+                "generate",
+                "Generate or translate images with a checkpoint, as PNG files and one overview picture."
+            )
             {
                 Arguments.Checkpoint,
                 GenerateCommand.Input,
                 GenerateCommand.From,
+                GenerateCommand.Size,
                 GenerateCommand.Condition,
                 GenerateCommand.Count,
                 GenerateCommand.Latent,
+                GenerateCommand.Latents,
+                GenerateCommand.Style,
+                GenerateCommand.Truncation,
                 GenerateCommand.Seed,
                 GenerateCommand.Part,
+                Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
@@ -199,6 +207,7 @@ internal static class CommandTree
                 EvaluateCommand.Metrics,
                 EvaluateCommand.Seed,
                 EvaluateCommand.Real,
+                Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.Results,
             }.WithAction(invoke, EvaluateCommand.RunAsync),

@@ -2,6 +2,7 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training;
 
@@ -90,7 +91,7 @@ internal sealed class ShardedEvaluation(
         results!.AddEvaluation(checkpoint, (saved, leaving) =>
         {
             CheckpointResults.Load(saved, evaluation.Task.State);
-            return evaluation.ComputeMetrics(() => evaluation.Compute(leaving), leaving);
+            return evaluation.ComputeMetrics(() => evaluation.Images.ComputeAll(new BatchRunner(1, leaving)), leaving);
         });
     }
 

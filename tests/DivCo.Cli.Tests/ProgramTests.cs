@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using DivCo.Cli.Tests.Spec;
+using SkiaSharp;
 
 namespace DivCo.Cli.Tests;
 
@@ -66,6 +67,39 @@ public sealed class ProgramTests : IDisposable
 
         Assert.Equal(1, call.Code);
         Assert.StartsWith($"divco: {option} {network}: ", call.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task Generate_and_evaluate_use_the_first_GPU_or_the_chosen_one()
+    {
+        Assert.SkipWhen(NullGpus.Missing is not null, NullGpus.Missing ?? "");
+        var photo = Path.Combine(Photos.Write(Path.Combine(_folder, "photos")), "cats", "0.png");
+        string[] generate =
+        [
+            "generate",
+            new UntrainedCheckpoint("paired").Write(Path.Combine(_folder, "pairs")),
+            "--input",
+            photo,
+        ];
+        await RunOnGpu(0, generate);
+        await Divco.RunAsync([.. generate, "--devices", "cpu", "--output-dir", Path.Combine(_folder, "cpu")]);
+        using var onGpu = SKBitmap.Decode(Path.Combine(_folder, "generated", "0.png"));
+        using var onCpu = SKBitmap.Decode(Path.Combine(_folder, "cpu", "0.png"));
+        Assert.All(onGpu.Bytes.Zip(onCpu.Bytes), levels => Assert.InRange(levels.First - levels.Second, -1, 1));
+
+        var classes = new UntrainedCheckpoint().Write(Path.Combine(_folder, "classes"));
+        await RunOnGpu(1, "evaluate", classes, "--samples", "100", "--metrics", "mode_hits", "--devices", "cuda:1");
+
+        async Task RunOnGpu(int gpu, params string[] args)
+        {
+            var folder = Directory.CreateDirectory(Path.Combine(_folder, $"log{gpu}")).FullName;
+            var call = await RunAsync(AppContext.BaseDirectory, NullGpus.Variables(count: 2, folder), args);
+            Assert.True(call.Code == 0, call.Error);
+            var log = NullGpuLog.Read(folder);
+            Assert.Equal([gpu], log.Contexts);
+            Assert.Empty(log.Problems);
+        }
     }
 
     private async Task<Divco> RunAsync(string installation, Dictionary<string, string> variables, params string[] args)

@@ -45,7 +45,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             _test,
             _nets,
             ComputeDevice.Cpu,
-            TestContext.Current.CancellationToken
+            new BatchRunner(1, TestContext.Current.CancellationToken)
         );
         foreach (var workers in (int[])[1, 2, 3])
         {
@@ -63,7 +63,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
                     checkpoint.Path,
                     ComputeDevice.Cpu
                 );
-                var alone = evaluator.Evaluate(model, TestContext.Current.CancellationToken).Metrics;
+                var alone = evaluator.Evaluate(model).Metrics;
                 Assert.Equal(alone, new SortedDictionary<string, double>(Figures(checkpoint), StringComparer.Ordinal));
             }
         }

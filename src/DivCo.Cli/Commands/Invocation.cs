@@ -71,6 +71,7 @@ internal sealed class Invocation(Terminal terminal)
                 or InvalidDataException
                 or UnauthorizedAccessException
                 or System.ComponentModel.Win32Exception
+                or InsufficientMemoryException
                 or TimeoutException
                 or CheckpointException
                 or DatasetException

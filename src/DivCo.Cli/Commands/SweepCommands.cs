@@ -116,6 +116,18 @@ internal static class SweepCommands
         }
 
         terminal.WriteSummary(sweep);
+        if (
+            (trial ?? sweep.Status.Trials.FirstOrDefault(one => one.Id == sweep.Status.Best)) is
+            { Checkpoint: not null } shown
+        )
+        {
+            var kept = await connection.Checkpoints.ListAsync(
+                new() { TrialId = shown.Id },
+                ClusterConnection.WithDeadline(cancel)
+            );
+            BestCheckpoint.Mention(shown.Id, kept.Checkpoints, sweep.Spec?.Metric, terminal.Out.WriteLine);
+        }
+
         if (trial is null && sweep.Status.HasSubmittedBy)
         {
             var team = sweep.Status.HasTeam ? $" (team {sweep.Status.Team})" : "";

@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Globalization;
+using System.Numerics;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 
@@ -103,7 +105,7 @@ internal static class Arguments
     public static readonly Argument<string> Checkpoint = new("checkpoint")
     {
         Description =
-            "Checkpoint folder, <sweep>/<index> for the last checkpoint of a trial, or <sweep>/<index>@<step>",
+            "Checkpoint folder, <sweep>/<index> for a trial, or <sweep> for its best trial; add @<step> or @best for another checkpoint than the last",
     };
 
     public static readonly Option<int> Processes = Count("--processes", "Server processes to start", 64, 1);
@@ -133,6 +135,14 @@ internal static class Arguments
 
             return devices;
         },
+    };
+
+    public static readonly Option<DeviceChoice?> OneDevice = new("--devices")
+    {
+        Description =
+            "A GPU, such as cuda:1, or CPU threads, such as cpu:4 (default: the first GPU, or all cores if there is none)",
+        HelpName = "devices",
+        CustomParser = Devices.CustomParser,
     };
 
     public static readonly Option<bool> Here = new("--here")
@@ -300,39 +310,27 @@ internal static class Arguments
         arguments.GetResult(Server) is { Implicit: false }
         || Environment.GetEnvironmentVariable("DIVCO_SERVER") is { Length: > 0 };
 
-    internal static Option<int> Count(string name, string description, int max, int fallback) =>
+    /// <param name="fallback">The default. 0 if the command decides, or if the option is optional.</param>
+    internal static Option<int> Count(string name, string description, int max, int fallback, int min = 1) =>
         new(name)
         {
             Description = description,
             HelpName = "count",
-            CustomParser = result =>
-            {
-                if (int.TryParse(result.Tokens.Single().Value, out var count) && count >= 1 && count <= max)
-                {
-                    return count;
-                }
-
-                result.AddError($"{name} {result.Tokens.Single().Value}: must be a whole number from 1 to {max}");
-                return fallback;
-            },
+            CustomParser = result => Parse(result, name, min, max),
             DefaultValueFactory = fallback == 0 ? null : _ => fallback,
         };
 
-    internal static Option<ulong?> Seed(string description) =>
-        new("--seed")
+    internal static Option<T?> Number<T>(string name, string description, string helpName, T min, T max)
+        where T : struct, INumber<T> =>
+        new(name)
         {
             Description = description,
-            HelpName = "seed",
-            CustomParser = result =>
-            {
-                if (!ulong.TryParse(result.Tokens.Single().Value, out var seed))
-                {
-                    result.AddError($"--seed {result.Tokens.Single().Value}: must be a whole number, 0 or more");
-                }
-
-                return seed;
-            },
+            HelpName = helpName,
+            CustomParser = result => Parse(result, name, min, max),
         };
+
+    internal static Option<ulong?> Seed(string description) =>
+        Number("--seed", description, "seed", ulong.MinValue, ulong.MaxValue);
 
     /// <summary>Creates an option whose value is one of two words. The first is the default.</summary>
     internal static Option<string> Either(string name, string description, string usual, string other) =>
@@ -352,6 +350,18 @@ internal static class Arguments
                 },
             },
         };
+
+    private static T Parse<T>(ArgumentResult result, string name, T min, T max)
+        where T : struct, INumber<T>
+    {
+        var text = result.Tokens.Single().Value;
+        if (!T.TryParse(text, NumberStyles.Float, null, out var number) || !(number >= min && number <= max))
+        {
+            result.AddError($"{name} {text}: must be a {(min is double ? "" : "whole ")}number from {min} to {max}");
+        }
+
+        return number;
+    }
 
     private static Argument<string> Checked(
         string name,

@@ -84,9 +84,10 @@ internal sealed record ServerOptions
     public string? DataRoot { get; init; }
 
     /// <summary>
-    /// Folder of the classifiers used to evaluate images. With Redis, there is no data folder, so the classifiers are in the results folder.
+    /// Folder of the classifiers and real images' features for evaluations. With Redis, there is no data folder, so they are in the results folder.
     /// </summary>
-    public string FeatureNets => Redis is null ? FeatureNetsIn(Data) : Path.Combine(Results, ".feature-nets");
+    public string FeatureNets =>
+        Redis is null ? Path.Combine(Data, "feature-nets") : Path.Combine(Results, ".feature-nets");
 
     public Uri ApiAddress => At(ApiPort);
 
@@ -102,11 +103,6 @@ internal sealed record ServerOptions
     public string GetSweepFolder(string sweep) => Path.Combine(Results, sweep);
 
     public TrialFolders GetTrialFolders(TrialId trial) => TrialFolders.In(GetSweepFolder(trial.Sweep), trial.Index);
-
-    /// <summary>
-    /// Returns the folder of classifiers within a data folder. All commands use the same folder, so that each classifier is trained only once.
-    /// </summary>
-    public static string FeatureNetsIn(string data) => Path.Combine(data, "feature-nets");
 
     /// <summary>Returns the path of a network that was exported from PyTorch. The file is named after the SHA-256 of its content.</summary>
     public string NetworkFile(string sha256) => Path.Combine(Results, ".networks", $"{sha256}.pt2");

@@ -15,23 +15,20 @@ internal sealed class EvaluationNets : IDisposable
 
     private readonly Classifier? _classifier;
 
-    /// <param name="cacheFolder">Folder with the classifiers that earlier evaluations have trained.</param>
-    /// <param name="progress">
-    /// Reports the progress of the classifier's training, from 0 to 1. Not called if the folder already has the classifier.
-    /// </param>
+    /// <param name="cacheFolder">Folder of the <see cref="FeatureCache"/>.</param>
     /// <exception cref="EvaluationException">An exported network can't be used.</exception>
-    /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
+    /// <exception cref="InsufficientMemoryException">The features of all images don't fit into memory.</exception>
+    /// <exception cref="OperationCanceledException">The runner was cancelled.</exception>
     public EvaluationNets(
         EvaluationSettings settings,
         Dataset training,
         Dataset test,
         string cacheFolder,
         ComputeDevice device,
-        CancellationToken abort,
-        Action<double>? progress = null
+        BatchRunner runner
     )
     {
-        Device = device;
+        (Device, Cache) = (device, new FeatureCache(cacheFolder));
         var wantsFeatures = settings.Wants([.. EvaluationMetrics.FeatureMetrics]);
         var wantsPerceptual = settings.Wants(EvaluationMetrics.Perceptual);
         try
@@ -52,6 +49,13 @@ internal sealed class EvaluationNets : IDisposable
                 Perceptual = new ExportedFeatures(perceptual, test.Channels, test.ImageSize, device);
             }
 
+            var length = wantsFeatures ? Features?.Length ?? ClassifierNetwork.Features : 0;
+            BatchRunner.CheckMemory(
+                EstimateBytes(settings, training, length),
+                BatchRunner.HostMemory,
+                $"comparing {settings.Samples} images",
+                "use fewer samples"
+            );
             if ((wantsFeatures && Features is null) || (wantsPerceptual && Perceptual is null))
             {
                 var data = ClassifierData.Create(training);
@@ -59,8 +63,12 @@ internal sealed class EvaluationNets : IDisposable
                     data,
                     ClassifierData.Create(test),
                     settings.Seed,
-                    abort,
-                    progress
+                    runner.Abort,
+                    share =>
+                        runner.Progress?.Invoke(
+                            "training the classifier that compares images (once per data set)",
+                            share
+                        )
                 );
                 Warning = WarningFor(_classifier.Accuracy, data.Classes);
             }
@@ -80,6 +88,8 @@ internal sealed class EvaluationNets : IDisposable
 
     public ComputeDevice Device { get; }
 
+    public FeatureCache Cache { get; }
+
     public IFeatureNet? Features { get; }
 
     public IPerceptualNet? Perceptual { get; }
@@ -93,6 +103,16 @@ internal sealed class EvaluationNets : IDisposable
                 $"the classifier that compares images recognizes only {accuracy:P0} of the test images, and guessing would get {chance:P0}, so its metrics mean little; train on more images, or compare them with exported networks, such as InceptionV3 and LPIPS"
             )
             : null;
+    }
+
+    /// <summary>Estimates the memory that the metrics need.</summary>
+    /// <param name="features">Number of features per image.</param>
+    internal static long EstimateBytes(EvaluationSettings settings, Dataset training, int features)
+    {
+        // The features of real and generated images are float32, and one of the sets has two float64 copies. The pixels have a whitened copy.
+        var real = Math.Min(settings.Samples, RealImages.Create(training).Count);
+        var pixels = 2L * sizeof(float) * real * RealStatistics.DimensionsOf(settings, training).Length;
+        return (((3L * sizeof(float)) + (2 * sizeof(double))) * settings.Samples * features) + pixels;
     }
 
     public void Dispose()

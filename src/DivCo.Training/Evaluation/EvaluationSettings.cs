@@ -12,16 +12,22 @@ namespace DivCo.Training.Evaluation;
 /// <summary>Settings of an evaluation. Metrics can only be compared if they come from the same settings and data set.</summary>
 public sealed record EvaluationSettings
 {
-    /// <summary>Number of images to generate, and the maximum number of real images to compare them with. At least 100.</summary>
+    public const int MinSamples = 100;
+    public const int UsualSamples = 10_000;
+
+    /// <summary>The features of this many images still fit into one array, with the longest features that are allowed.</summary>
+    public const int MaxSamples = 100_000;
+
+    /// <summary>Number of images to generate, and the maximum number of real images to compare them with.</summary>
     [Setting(
         "evaluation.samples",
         "Number of images that are generated and compared with the test images.",
-        Min = 100,
+        Min = MinSamples,
         Max = 50_000,
         Default = 2000,
         When = nameof(FieldConditions.Evaluation)
     )]
-    public int Samples { get; init; } = 10_000;
+    public int Samples { get; init; } = UsualSamples;
 
     /// <summary>Names of the metrics to compute, from <see cref="EvaluationMetrics"/>.</summary>
     public IReadOnlyCollection<string> Metrics { get; init; } = EvaluationMetrics.All;
@@ -58,10 +64,9 @@ public sealed record EvaluationSettings
     /// <exception cref="EvaluationException">A value is out of range. The message says what is allowed.</exception>
     internal void Check()
     {
-        const int minSamples = 100;
-        if (Samples < minSamples)
+        if (Samples is < MinSamples or > MaxSamples)
         {
-            throw new EvaluationException($"samples is {Samples}; allowed: {minSamples} or more");
+            throw new EvaluationException($"samples is {Samples}; allowed: {MinSamples} to {MaxSamples}");
         }
 
         if (Bins < 2 || Bins > Samples)
@@ -85,7 +90,7 @@ public sealed record EvaluationSettings
 /// At least one batch of up to 50 images is always computed.
 /// </param>
 /// <param name="Test">The test split.</param>
-/// <param name="CacheFolder">Folder of trained classifiers. Several processes can share it.</param>
+/// <param name="CacheFolder">Folder of trained classifiers and the real images' features. Several processes can share it.</param>
 public sealed record TrialEvaluation(
     int Every,
     int ImagesPerStep,
@@ -102,7 +107,7 @@ public sealed record TrialEvaluation(
 
     /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
     /// <param name="test">Opens the test split of the trial's data set.</param>
-    /// <param name="cacheFolder">Folder of trained classifiers.</param>
+    /// <param name="cacheFolder">Folder of trained classifiers and the real images' features.</param>
     /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
     [Setting(
         "evaluation.every",

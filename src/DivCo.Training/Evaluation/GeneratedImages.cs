@@ -40,6 +40,12 @@ internal sealed class GeneratedImages(
     /// <summary>Returns the index in <see cref="RealImages.Targets"/> of the real images with which the call's images are compared.</summary>
     public int TargetOf(EvaluationCall call) => RealImages.TargetOf(test, call.Chunk.Condition);
 
+    /// <summary>Returns the result of each call. The calls run as their results are taken.</summary>
+    public IEnumerable<byte[]> ComputeAll(BatchRunner runner) =>
+        runner.Run(isReal ? "analysing real images" : "generating images", Calls.Count, call =>
+            Calls[(int)call].Compute(this)
+        );
+
     /// <summary>Generates images and computes the values that are compared with those of real images.</summary>
     public ImageValues Compute(SampleChunk chunk)
     {

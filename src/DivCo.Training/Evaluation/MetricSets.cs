@@ -1,5 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -11,32 +12,35 @@ internal static class MetricSets
     /// <summary>Computes the requested metrics.</summary>
     /// <param name="real">Statistics of the real images, for each direction of translation.</param>
     /// <param name="images">The evaluated images, and the calls that generated them.</param>
-    /// <param name="results">The result of each call, in the order of <see cref="GeneratedImages.Calls"/>.</param>
+    /// <param name="results">The result of each call, in the order of <see cref="GeneratedImages.Calls"/>. They are read once, and not kept.</param>
     public static IReadOnlyList<MetricSet> Compute(
         EvaluationSettings settings,
         EvaluationNets nets,
         IReadOnlyList<RealStatistics> real,
         GeneratedImages images,
-        IReadOnlyList<byte[]> results
+        IEnumerable<byte[]> results,
+        BatchRunner runner
     )
     {
-        var (shape, byKind) = (images.Shape, images.Calls.Zip(results).ToLookup(result => result.First.IsPairs));
-        ImageValues[][] generated =
-        [
-            .. real.Select(
-                (_, target) =>
-                    byKind[false]
-                        .Where(result => images.TargetOf(result.First) == target)
-                        .Select(result => result.First.DecodeImages(result.Second, shape))
-                        .ToArray()
-            ),
-        ];
-        ConditionValues[] conditions =
-        [
-            .. byKind[true].Select(result => EvaluationCall.DecodePairs(result.Second, shape)),
-        ];
+        var shape = images.Shape;
+        var sampled = images.Calls.Where(call => !call.IsPairs).ToLookup(images.TargetOf, call => call.Chunk.Rows);
+        var generated = real.Select((target, i) => new Samples(sampled[i].Sum() * shape.Features, target.Bins))
+            .ToList();
+        List<ConditionValues> conditions = [];
+        foreach (var (call, result) in images.Calls.Zip(results))
+        {
+            if (call.IsPairs)
+            {
+                conditions.Add(EvaluationCall.DecodePairs(result, shape));
+            }
+            else
+            {
+                generated[images.TargetOf(call)].Add(call.DecodeImages(result, shape));
+            }
+        }
+
         var leftOut = FindMissing(settings, real);
-        var ofEach = $"{conditions.Length} conditions, {EvaluationPlan.PairImages}";
+        var ofEach = $"{conditions.Count} conditions, {EvaluationPlan.PairImages}";
         var sets = new List<MetricSet>();
         if (nets.Features is { } net)
         {
@@ -44,13 +48,8 @@ internal static class MetricSets
                 net.Name,
                 $"{Counts(real.Select(target => target.Features!.Count))} images of the test split",
                 Means(
-                    real.Zip(generated, (target, chunks) =>
-                        OfFeatures(
-                            settings,
-                            target,
-                            target.Features!,
-                            new FeatureRows(chunks.SelectMany(chunk => chunk.Features).ToArray(), net.Length)
-                        )
+                    real.Zip(generated, (target, samples) =>
+                        OfFeatures(settings, target, new FeatureRows(samples.Features, net.Length), runner)
                     )
                 )
             );
@@ -107,20 +106,20 @@ internal static class MetricSets
             Add(
                 "pixels",
                 $"{real[0].Bins!.TrainingCounts.Length} bins of {Counts(real.Select(target => target.Bins!.TrainingCounts.Sum()))} training images",
-                Means(real.Zip(generated, (target, chunks) => OfBins(target.Bins!, chunks)))
+                Means(real.Zip(generated, (target, samples) => OfBins(target.Bins!, samples.Bins)))
             );
         }
 
         if (shape.HasModes)
         {
-            var hits = generated[0].SelectMany(chunk => chunk.ModeHits).ToArray();
+            var hits = generated[0].ModeHits;
             var total = images.Conditions * Modes.ModesPerClass;
             Add(
                 "pixels",
                 $"the {total} known modes",
                 [
                     (EvaluationMetrics.Modes, (double)hits.Where(hit => hit >= 0).Distinct().Count() / total),
-                    (EvaluationMetrics.ModeHits, (double)hits.Count(hit => hit >= 0) / hits.Length),
+                    (EvaluationMetrics.ModeHits, (double)hits.Count(hit => hit >= 0) / hits.Count),
                 ]
             );
         }
@@ -168,10 +167,9 @@ internal static class MetricSets
             .GroupBy(figure => figure.Name)
             .Select(figure => (figure.Key, figure.Average(target => target.Value)));
 
-    private static IEnumerable<(string Name, double Value)> OfBins(SampleBins bins, ImageValues[] generated)
+    private static IEnumerable<(string Name, double Value)> OfBins(SampleBins bins, List<int> assigned)
     {
-        var pixels = new FeatureRows(generated.SelectMany(chunk => chunk.Pixels).ToArray(), bins.Length);
-        var counts = bins.Count(bins.Assign(pixels));
+        var counts = bins.Count(assigned);
         return
         [
             (EvaluationMetrics.DifferentBins, BinCounts.StatisticallyDifferent(bins.TrainingCounts, counts)),
@@ -182,10 +180,11 @@ internal static class MetricSets
     private static IEnumerable<(string Name, double Value)> OfFeatures(
         EvaluationSettings settings,
         RealStatistics real,
-        FeatureRows features,
-        FeatureRows generated
+        FeatureRows generated,
+        BatchRunner runner
     )
     {
+        var features = real.Features!;
         if (real.Gaussian is { } gaussian)
         {
             yield return (EvaluationMetrics.Frechet, FrechetDistance.Compute(gaussian, Gaussian.Fit(generated)));
@@ -206,7 +205,8 @@ internal static class MetricSets
         {
             var precisionRecall = PrecisionRecall.Compute(
                 near,
-                Neighbourhoods.Fit(generated, PrecisionRecall.Neighbours)
+                Neighbourhoods.Fit(generated, PrecisionRecall.Neighbours, runner),
+                runner
             );
             yield return (EvaluationMetrics.Precision, precisionRecall.Precision);
             yield return (EvaluationMetrics.Recall, precisionRecall.Recall);
@@ -214,9 +214,30 @@ internal static class MetricSets
 
         if (real.Wide is { } wide)
         {
-            var densityCoverage = DensityCoverage.Compute(wide, generated);
+            var densityCoverage = DensityCoverage.Compute(wide, generated, DensityCoverage.Neighbours, runner);
             yield return (EvaluationMetrics.Density, densityCoverage.Density);
             yield return (EvaluationMetrics.Coverage, densityCoverage.Coverage);
+        }
+    }
+
+    /// <summary>All that the metrics keep of the generated images that are compared with the same real ones.</summary>
+    /// <param name="features">Number of features of all images together.</param>
+    private sealed class Samples(int features, SampleBins? bins)
+    {
+        private int _filled;
+
+        public float[] Features { get; } = new float[features];
+
+        public List<int> Bins { get; } = [];
+
+        public List<int> ModeHits { get; } = [];
+
+        public void Add(ImageValues values)
+        {
+            values.Features.CopyTo(Features, _filled);
+            _filled += values.Features.Length;
+            Bins.AddRange(bins?.Assign(new FeatureRows(values.Pixels, bins.Length)) ?? []);
+            ModeHits.AddRange(values.ModeHits);
         }
     }
 }

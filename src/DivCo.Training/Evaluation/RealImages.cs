@@ -107,13 +107,9 @@ internal abstract class RealImages
 
     private static StandIn ImagesOfClass(LabelledImages training, PhiloxStream stream)
     {
-        var order = ReverseOfChoose(training.Count, stream);
-        int[][] ofClass =
-        [
-            .. Enumerable
-                .Range(0, training.Classes)
-                .Select(label => order.Where(index => training.Label(index) == label).ToArray()),
-        ];
+        var ofClass = ReverseOfChoose(training.Count, stream)
+            .GroupBy(training.Label)
+            .ToDictionary(images => images.Key, images => images.ToArray());
         return (condition, number, chw) =>
         {
             var images = ofClass[condition];

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
@@ -8,71 +9,93 @@ namespace DivCo.Training.Evaluation;
 
 /// <summary>
 /// Statistics of the real images. If a data set has two domains, each direction of translation has its own statistics. They are computed once and
-/// used for any number of evaluations.
+/// kept in the <see cref="FeatureCache"/>.
 /// </summary>
 internal sealed class RealStatistics
 {
     /// <param name="nets">Networks of the evaluation. Without a feature network, feature statistics are skipped.</param>
     /// <param name="training">Training images, which define the bins.</param>
     /// <param name="test">Test images, whose features are compared.</param>
-    /// <param name="samples">Maximum number of training images, and of test images, to use.</param>
+    /// <param name="target">Index in <see cref="RealImages.Targets"/>.</param>
     private RealStatistics(
         EvaluationSettings settings,
         EvaluationNets nets,
-        RealImages training,
-        RealImages test,
-        int samples,
-        Dataset form,
-        CancellationToken abort
+        Dataset training,
+        Dataset test,
+        int target,
+        BatchRunner runner
     )
     {
-        if (nets.Features is { } features)
+        var (samples, seed) = (settings.Samples / RealImages.Targets(test).Count, settings.Seed);
+        if (nets.Features is { } net)
         {
-            Features = FeaturesOf(features, nets.Device, test, form, samples, settings.Seed, abort);
-            Gaussian = Has(EvaluationMetrics.Frechet) ? Gaussian.Fit(Features) : null;
-            Near =
-                Has(EvaluationMetrics.Precision) || Has(EvaluationMetrics.Recall)
-                    ? Neighbourhoods.Fit(Features, PrecisionRecall.Neighbours)
-                    : null;
-            Wide =
-                Has(EvaluationMetrics.Density) || Has(EvaluationMetrics.Coverage)
-                    ? Neighbourhoods.Fit(Features, DensityCoverage.Neighbours)
-                    : null;
-        }
-
-        if (DimensionsOf(settings, form) is { Length: > 0 } dimensions)
-        {
-            var pixels = Pixels(training, form, samples, settings.Seed, dimensions, abort);
-            Bins = new SampleBins(
-                pixels,
-                Math.Min(settings.Bins, pixels.Count),
-                settings.Seed,
-                whitening: true,
-                starts: 3
+            var real = RealImages.Targets(test)[target];
+            var places = RealImages.Choose(real.Count, samples, seed);
+            var key = $"{Key(test, places)}\n{net.Name}\n{nets.Device.HardwareClass}";
+            var values = nets.Cache.GetOrCompute(
+                $"features {key}",
+                places.Length * net.Length,
+                () => FeaturesOf(net, nets.Device, real, test, places, runner),
+                runner.Abort
             );
+            var features = Features = new FeatureRows(values, net.Length);
+            Gaussian = Has(EvaluationMetrics.Frechet) ? Gaussian.Fit(features) : null;
+            Near = Has(EvaluationMetrics.Precision, EvaluationMetrics.Recall) ? Fit(PrecisionRecall.Neighbours) : null;
+            Wide = Has(EvaluationMetrics.Density, EvaluationMetrics.Coverage) ? Fit(DensityCoverage.Neighbours) : null;
+
+            bool Has(params string[] metrics) =>
+                settings.Wants(metrics) && features.Count >= EvaluationMetrics.MinTestImages(metrics[0]);
+
+            Neighbourhoods Fit(int neighbours) =>
+                new(
+                    features,
+                    nets.Cache.GetOrCompute(
+                        $"radii of {neighbours} neighbours {key}",
+                        features.Count,
+                        () => Neighbourhoods.Fit(features, neighbours, runner).SquaredRadii,
+                        runner.Abort
+                    )
+                );
         }
 
-        bool Has(string metric) => settings.Wants(metric) && Features.Count >= EvaluationMetrics.MinTestImages(metric);
+        if (DimensionsOf(settings, test) is { Length: > 0 } dimensions)
+        {
+            var real = RealImages.Targets(training)[target];
+            var places = RealImages.Choose(real.Count, samples, seed);
+            var bins = Math.Min(settings.Bins, places.Length);
+            var values = nets.Cache.GetOrCompute(
+                $"{bins} bins {Key(training, places)}",
+                ((2 + bins) * dimensions.Length) + bins,
+                Cluster,
+                runner.Abort
+            );
+            Bins = new SampleBins(values, dimensions.Length, bins);
+
+            float[] Cluster()
+            {
+                var pixels = Pixels(real, test, places, dimensions, runner.Abort);
+                return new SampleBins(pixels, bins, seed, whitening: true, starts: 3, runner).ToArray();
+            }
+        }
+
+        string Key(Dataset dataset, int[] places) =>
+            $"{MetricNames.Version}\n{FeatureCache.Describe(dataset)}\n{target} {places.Length} {seed}\n{TorchRuntime.HardwareClass}";
     }
 
-    /// <summary>Computes the statistics for each entry of <see cref="RealImages.Targets"/>.</summary>
-    /// <inheritdoc cref="RealStatistics(EvaluationSettings, EvaluationNets, RealImages, RealImages, int, Dataset, CancellationToken)"/>
+    /// <summary>Returns the statistics for each entry of <see cref="RealImages.Targets"/>.</summary>
+    /// <inheritdoc cref="RealStatistics(EvaluationSettings, EvaluationNets, Dataset, Dataset, int, BatchRunner)"/>
     public static IReadOnlyList<RealStatistics> Compute(
         EvaluationSettings settings,
         EvaluationNets nets,
         Dataset training,
         Dataset test,
-        CancellationToken abort
-    )
-    {
-        var (trained, tested) = (RealImages.Targets(training), RealImages.Targets(test));
-        return
+        BatchRunner runner
+    ) =>
         [
-            .. trained.Zip(tested, (ofTraining, ofTest) =>
-                new RealStatistics(settings, nets, ofTraining, ofTest, settings.Samples / trained.Count, test, abort)
-            ),
+            .. RealImages
+                .Targets(test)
+                .Select((_, target) => new RealStatistics(settings, nets, training, test, target, runner)),
         ];
-    }
 
     public FeatureRows? Features { get; }
 
@@ -93,47 +116,46 @@ internal sealed class RealStatistics
             ? SampleBins.Dimensions(dataset.ImageLength, settings.Seed)
             : [];
 
-    private static FeatureRows FeaturesOf(
+    /// <returns>[places, F].</returns>
+    private static float[] FeaturesOf(
         IFeatureNet net,
         ComputeDevice device,
         RealImages real,
         Dataset form,
-        int samples,
-        ulong seed,
-        CancellationToken abort
+        int[] places,
+        BatchRunner runner
     )
     {
-        var places = RealImages.Choose(real.Count, samples, seed);
-        float[] features = [];
-        for (var start = 0; start < places.Length; start += EvaluationPlan.Rows)
+        var (features, batches) = (new float[places.Length * net.Length], places.Chunk(EvaluationPlan.Rows).ToList());
+        foreach (var (batch, found) in runner.Run("analysing real images", batches.Count, Compute).Index())
         {
-            abort.ThrowIfCancellationRequested();
-            using var scope = NewDisposeScope();
-            var rows = Math.Min(EvaluationPlan.Rows, places.Length - start);
-            var images = new HostTensor<float>(rows, form.Channels, form.ImageSize, form.ImageSize);
-            for (var i = 0; i < rows; i++)
-            {
-                real.Copy(places[start + i], images.Values.Slice(i * form.ImageLength, form.ImageLength));
-            }
-
-            var found = ComputeDevice.Read<float>(device.Evaluate(() => net.Features(device.Upload(images))));
-            features = features.Length > 0 ? features : new float[places.Length * (found.Length / rows)];
-            found.CopyTo(features.AsSpan(start * (found.Length / rows)));
+            found.CopyTo(features, batch * EvaluationPlan.Rows * net.Length);
         }
 
-        return new FeatureRows(features, features.Length / places.Length);
+        return features;
+
+        float[] Compute(long batch)
+        {
+            using var scope = NewDisposeScope();
+            var rows = batches[(int)batch];
+            var images = new HostTensor<float>(rows.Length, form.Channels, form.ImageSize, form.ImageSize);
+            for (var i = 0; i < rows.Length; i++)
+            {
+                real.Copy(rows[i], images.Values.Slice(i * form.ImageLength, form.ImageLength));
+            }
+
+            return ComputeDevice.Read<float>(device.Evaluate(() => net.Features(device.Upload(images))));
+        }
     }
 
     private static FeatureRows Pixels(
         RealImages real,
         Dataset form,
-        int samples,
-        ulong seed,
+        int[] places,
         int[] dimensions,
         CancellationToken abort
     )
     {
-        var places = RealImages.Choose(real.Count, samples, seed);
         var pixels = new float[places.Length * dimensions.Length];
         var image = new float[form.ImageLength];
         for (var i = 0; i < places.Length; i++)

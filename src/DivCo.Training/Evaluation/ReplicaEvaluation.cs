@@ -35,7 +35,7 @@ internal sealed class ReplicaEvaluation : IDisposable
             evaluation.Test,
             evaluation.CacheFolder,
             device,
-            abort
+            new BatchRunner(1, abort)
         );
         Task = TaskCatalog.Create(
             config with
@@ -57,28 +57,13 @@ internal sealed class ReplicaEvaluation : IDisposable
 
     public GeneratedImages Images { get; }
 
-    /// <summary>Generates all images on this worker, and returns the result of each call. Can be called from any thread.</summary>
-    /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
-    public IReadOnlyList<byte[]> Compute(CancellationToken abort)
-    {
-        TorchRuntime.EnterThread();
-        return
-        [
-            .. Images.Calls.Select(call =>
-            {
-                abort.ThrowIfCancellationRequested();
-                return call.Compute(Images);
-            }),
-        ];
-    }
-
     /// <summary>
     /// Computes the metrics from the results of all calls. Can be called from any thread. If the computation fails, Metrics is empty, and LeftOut has
     /// the reason for each requested metric.
     /// </summary>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
     public (IReadOnlyDictionary<string, double> Metrics, IReadOnlyDictionary<string, string> LeftOut) ComputeMetrics(
-        Func<IReadOnlyList<byte[]>> results,
+        Func<IEnumerable<byte[]>> results,
         CancellationToken abort
     )
     {
@@ -88,12 +73,11 @@ internal sealed class ReplicaEvaluation : IDisposable
             lock (_gate)
             {
                 TorchRuntime.EnterThread();
-                var computed = results();
-                _real ??= RealStatistics.Compute(settings, _nets, _training, Evaluation.Test, abort);
-                abort.ThrowIfCancellationRequested();
+                var (computed, runner) = (results(), new BatchRunner(1, abort));
+                _real ??= RealStatistics.Compute(settings, _nets, _training, Evaluation.Test, runner);
                 return (
                     MetricSets
-                        .Compute(settings, _nets, _real, Images, computed)
+                        .Compute(settings, _nets, _real, Images, computed, runner)
                         .SelectMany(set => set.Metrics)
                         .ToDictionary(),
                     MetricSets.FindMissing(settings, _real)

@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
@@ -9,7 +10,7 @@ namespace DivCo.Training.Export;
 /// Generates images with a trained model in evaluation mode. The same condition, seed and index give the same image, regardless of how many images
 /// are requested.
 /// </summary>
-/// <remarks>Not thread-safe.</remarks>
+/// <remarks>Several threads can generate images at the same time.</remarks>
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
@@ -19,7 +20,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public int Conditions => model.Task.Conditions;
 
     /// <summary>Names of the conditions. Null if conditions are images without names.</summary>
-    public IReadOnlyList<string>? ConditionNames { get; init; } = (model.Dataset as LabelledImages)?.ClassNames;
+    public IReadOnlyList<string>? ConditionNames => (model.Dataset as LabelledImages)?.ClassNames;
 
     /// <summary>The few conditions that sample pictures show.</summary>
     public IReadOnlyList<int> PictureConditions => model.Task.PictureConditions;
@@ -30,38 +31,56 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
 
     public int ImageSize => model.Dataset.ImageSize;
 
+    /// <summary>True if the generator translates images of any size.</summary>
+    public bool TakesAnySize => model.Task.SizeMultiple is not null;
+
+    /// <summary>
+    /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
+    /// needs only one result, and can be large.
+    /// </summary>
+    public int Rows => ConditionNames is null ? 1 : FixedSamples.PerCondition;
+
+    /// <summary>Estimates the memory that generating one image needs, per pixel. A call keeps all its feature maps until it ends.</summary>
+    public static long EstimateBytesPerPixel(TrainingConfig config)
+    {
+        const int ownWidth = 64; // The width of a user's own generator isn't known.
+        var width = config.Model.Generator is null ? config.Model.Width : ownWidth;
+        var maps = config.Task switch
+        {
+            Rules.Tasks.Unpaired => 36 * (width + (config.Model.LatentDim / 2)),
+            Rules.Tasks.Paired => (6 * width) + (3 * config.Model.LatentDim),
+            _ => 2 * width,
+        };
+        return sizeof(float) * (maps + (8L * config.Model.Channels));
+    }
+
+    /// <summary>Returns the number of pixels that the generator computes for an input, including the padding.</summary>
+    public long CountPixels((int Width, int Height) size) => (long)Pad(size.Width) * Pad(size.Height);
+
     /// <summary>Draws independent latents from N(0, 1), [count, latent dim].</summary>
-    public float[] RandomLatents(int condition, int count)
+    /// <param name="first">Index of the first latent, among all latents of the condition.</param>
+    public float[] RandomLatents(int condition, int count, int first = 0)
     {
         var latents = new float[count * LatentDim];
         for (var i = 0; i < count; i++)
         {
-            LatentAugmentation.DrawNormals(_stream, 0, condition, i, latents.AsSpan(i * LatentDim, LatentDim));
+            LatentAugmentation.DrawNormals(_stream, 0, condition, first + i, latents.AsSpan(i * LatentDim, LatentDim));
         }
 
         return latents;
     }
 
     /// <summary>
-    /// Interpolates between the first two random latents of a condition, [count, latent dim]. Follows the great circle between the two, so that each
+    /// Interpolates between the first two random latents of a condition, [latent dim]. Follows the great circle between the two, so that each
     /// point is as likely as a random latent.
     /// </summary>
-    public float[] Interpolate(int condition, int count)
+    /// <param name="share">From 0 for the first latent to 1 for the second.</param>
+    public float[] Interpolate(int condition, double share)
     {
         var ends = RandomLatents(condition, 2);
         var (from, to) = (ends[..LatentDim], ends[LatentDim..]);
-        var latents = new float[count * LatentDim];
-        for (var i = 0; i < count; i++)
-        {
-            var share = count == 1 ? 0 : (double)i / (count - 1);
-            var (first, second) = Weights(from, to, share);
-            for (var j = 0; j < LatentDim; j++)
-            {
-                latents[(i * LatentDim) + j] = (float)((first * from[j]) + (second * to[j]));
-            }
-        }
-
-        return latents;
+        var (first, second) = Weights(from, to, share);
+        return [.. from.Zip(to, (one, other) => (float)((first * one) + (second * other)))];
     }
 
     /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
@@ -72,29 +91,43 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <param name="count">Number of images. If the model has no latents, all images are equal.</param>
     /// <param name="latents">[count, latent dim].</param>
     /// <returns>[count, C, H, W] in [-1, 1].</returns>
-    public float[] Generate(int condition, int count, ReadOnlySpan<float> latents)
+    public float[] Generate(int condition, int count, ReadOnlySpan<float> latents) =>
+        Generate(condition, count, latents, input: null);
+
+    /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
+    /// <param name="input">
+    /// An image that replaces the condition's own, and whose size the results get. Unless <see cref="TakesAnySize"/>, it must have the model's size.
+    /// </param>
+    internal float[] Generate(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
-        const int rows = FixedSamples.PerCondition;
-        TorchRuntime.EnterThread();
-        var length = Channels * ImageSize * ImageSize;
-        var images = new float[count * length];
-        for (var first = 0; first < count; first += rows)
+        var (task, height, width) = (model.Task, input?.Height ?? ImageSize, input?.Width ?? ImageSize);
+        var length = Channels * height * width;
+        var images = new float[checked(count * length)];
+        for (var first = 0; first < count; first += Rows)
         {
             using var scope = NewDisposeScope();
-            var taken = Math.Min(rows, count - first);
-
-            // Always generate the same number of images in a call, because another number would change the last bits of the result.
-            var call = new HostTensor<float>(rows, LatentDim);
+            var taken = Math.Min(Rows, count - first);
+            var call = new HostTensor<float>(Rows, LatentDim);
             call.Values.Clear();
             latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
-            var generated = model.Task.Device.Evaluate(() =>
-                model.Task.Generate(model.Task.State, condition, model.Task.Device.Upload(call))
+            var given = input is null ? null : Upload(input);
+            var generated = task.Device.Evaluate(() =>
+                task.Generate(task.State, condition, task.Device.Upload(call), given)
             );
-            ComputeDevice.Read(generated.narrow(0, 0, taken), images.AsSpan(first * length, taken * length));
+            var unpadded = generated.narrow(0, 0, taken).narrow(2, 0, height).narrow(3, 0, width);
+            ComputeDevice.Read(unpadded, images.AsSpan(first * length, taken * length));
         }
 
         return images;
+    }
+
+    /// <inheritdoc cref="GanTask.EncodeStyle"/>
+    internal float[]? EncodeStyle(int condition, Pixels image)
+    {
+        using var scope = NewDisposeScope();
+        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(image)));
+        return latent is null ? null : ComputeDevice.Read<float>(latent);
     }
 
     /// <summary>Returns a condition as an image, [C, H, W]. Null if conditions aren't images.</summary>
@@ -103,6 +136,25 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         using var scope = NewDisposeScope();
         return model.Task.ConditionImage(condition) is { } image ? ComputeDevice.Read<float>(image) : null;
     }
+
+    /// <summary>Copies an image to the device. If its size doesn't suit the generator, mirrors it at its right and lower edges.</summary>
+    /// <returns>[1, C, H, W].</returns>
+    private Tensor Upload(Pixels image)
+    {
+        var device = model.Task.Device;
+        var host = new HostTensor<float>(1, image.Channels, image.Height, image.Width);
+        PixelValues.Scale(image.Levels, host.Values);
+        return device.Upload(host).index_select(2, Mirror(image.Height)).index_select(3, Mirror(image.Width));
+
+        Tensor Mirror(int size)
+        {
+            var places = Enumerable.Range(0, Pad(size)).Select(place => place % (2L * size));
+            return device.From<long>([.. places.Select(place => Math.Min(place, (2 * size) - 1 - place))], Pad(size));
+        }
+    }
+
+    private int Pad(int size) =>
+        model.Task.SizeMultiple is { } multiple ? (size + multiple - 1) / multiple * multiple : size;
 
     private static (double First, double Second) Weights(float[] from, float[] to, double share)
     {

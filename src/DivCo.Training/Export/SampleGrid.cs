@@ -12,6 +12,7 @@ public static class SampleGrid
     private const byte GutterLevel = 96; // A grey on which both black and white images stand out.
     private const int LegibleSize = 96; // Smaller images are enlarged by an integer factor to at least this many pixels.
     private const int MaxSide = 16_384;
+    private const int OverviewSide = 4608;
     private const int ZlibLevel = 3;
 
     private static readonly TimeSpan _frameTime = TimeSpan.FromMilliseconds(80);
@@ -128,6 +129,9 @@ public static class SampleGrid
         return bitmap;
     }
 
+    /// <summary>Returns how many images fit side by side in a picture that is small enough to keep in memory and to view.</summary>
+    internal static int CountFitting(int size) => OverviewSide / ((size * ScaleOf(size)) + Gutter);
+
     /// <summary>Returns the factor by which images are enlarged in the picture.</summary>
     internal static int ScaleOf(int size) => Math.Max(1, (LegibleSize + size - 1) / size);
 
@@ -162,6 +166,7 @@ public static class SampleGrid
                     PaintRow(
                         planes[(row * size)..],
                         size,
+                        height: size,
                         channels,
                         scale,
                         line.Slice((names.Width + Gutter + (column * cell)) * bytes, size * scale * bytes)
@@ -182,7 +187,14 @@ public static class SampleGrid
 
     /// <summary>Draws one row of pixels of an image.</summary>
     /// <param name="planes">The image's values, starting with the first value of this row in the first channel.</param>
-    private static void PaintRow(ReadOnlySpan<float> planes, int size, int channels, int scale, Span<byte> line)
+    internal static void PaintRow(
+        ReadOnlySpan<float> planes,
+        int size,
+        int height,
+        int channels,
+        int scale,
+        Span<byte> line
+    )
     {
         int bytes = channels == 1 ? 1 : 4;
         for (int x = 0; x < size; x++)
@@ -191,7 +203,7 @@ public static class SampleGrid
             pixel.Fill(byte.MaxValue);
             for (int channel = 0; channel < channels; channel++)
             {
-                pixel[channel] = Level(planes[(channel * size * size) + x]);
+                pixel[channel] = Level(planes[(channel * size * height) + x]);
             }
 
             for (int copy = 1; copy < scale; copy++)
@@ -240,34 +252,34 @@ internal static class SamplePicture
 public static class ImagePng
 {
     /// <summary>Encodes an image as PNG.</summary>
-    /// <param name="image">[channels, size, size] in [-1, 1]. Values outside are clipped, NaN is black.</param>
+    /// <param name="image">[channels, height, width] in [-1, 1]. Values outside are clipped, NaN is black.</param>
     /// <param name="channels">1 (grey) or 3 (red, green, blue).</param>
-    public static byte[] Encode(ReadOnlySpan<float> image, int channels, int size)
+    public static byte[] Encode(ReadOnlySpan<float> image, int channels, int width)
     {
+        var height = image.Length / channels / width;
         var info = new SKImageInfo(
-            size,
-            size,
+            width,
+            height,
             channels == 1 ? SKColorType.Gray8 : SKColorType.Rgba8888,
             SKAlphaType.Opaque
         );
         using var bitmap = new SKBitmap(info);
         using var pixels = bitmap.PeekPixels();
         var levels = pixels.GetPixelSpan();
-        for (var y = 0; y < size; y++)
+        for (var y = 0; y < height; y++)
         {
-            for (var x = 0; x < size; x++)
-            {
-                var pixel = levels.Slice((y * pixels.RowBytes) + (x * pixels.BytesPerPixel), pixels.BytesPerPixel);
-                pixel.Fill(byte.MaxValue);
-                for (var channel = 0; channel < channels; channel++)
-                {
-                    pixel[channel] = SampleGrid.Level(image[(((channel * size) + y) * size) + x]);
-                }
-            }
+            SampleGrid.PaintRow(
+                image[(y * width)..],
+                width,
+                height,
+                channels,
+                scale: 1,
+                levels[(y * pixels.RowBytes)..]
+            );
         }
 
         using var png = pixels.Encode(SKPngEncoderOptions.Default)
-            ?? throw new InvalidOperationException($"failed to encode an image of {size} x {size} pixels as PNG");
+            ?? throw new InvalidOperationException($"failed to encode an image of {width} x {height} pixels as PNG");
         return png.ToArray();
     }
 }

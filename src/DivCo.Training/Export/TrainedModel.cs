@@ -7,7 +7,6 @@ using DivCo.Training.Torch;
 namespace DivCo.Training.Export;
 
 /// <summary>The networks of a checkpoint, for generating and evaluating images. The model has no optimizer, so it can't be trained.</summary>
-/// <remarks>Not thread-safe.</remarks>
 public sealed class TrainedModel : IDisposable
 {
     /// <param name="dataset">The data set that provides the conditions, usually the test split.</param>

@@ -72,8 +72,22 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// continues.
     /// </param>
     /// <param name="latents">[latents, latent dim].</param>
+    /// <param name="input">An image that replaces the condition's own, [1, C, H, W]. See <see cref="SizeMultiple"/> for its size.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
-    public abstract Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents);
+    public abstract Tensor Generate(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor? input = null
+    );
+
+    /// <summary>The generator takes inputs whose height and width are multiples of this number. Null if it only takes the size of the training.</summary>
+    public virtual int? SizeMultiple => null;
+
+    /// <summary>Returns the latent that gives a condition's images the look of an image. Null if the task has no encoder for that.</summary>
+    /// <param name="image">[1, C, H, W], in the size of the training.</param>
+    /// <returns>[1, latent dim].</returns>
+    public virtual Tensor? EncodeStyle(int condition, Tensor image) => null;
 
     public abstract void Dispose();
 

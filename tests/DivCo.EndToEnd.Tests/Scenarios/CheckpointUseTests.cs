@@ -34,10 +34,7 @@ public sealed class CheckpointUseTests
             "json"
         );
         local.MustSucceed();
-        Assert.Equal(
-            (2, 6),
-            (local.Json.GetProperty("step").GetInt32(), local.Json.GetProperty("images").GetArrayLength())
-        );
+        Assert.Equal((2, 6), (local.Json.GetProperty("step").GetInt32(), local.Json.GetProperty("images").GetInt32()));
         (
             await scenario.Run(
                 "generate",
@@ -196,11 +193,11 @@ public sealed class CheckpointUseTests
         var folder = Directory
             .GetDirectories(Path.Combine(scenario.Results, sweep.Id, "trials", "0", "checkpoints"))
             .Single();
-        await Refused(scenario, "is neither a folder nor a trial", 3, "generate", "nowhere");
+        await Refused(scenario, "is neither a folder nor a trial", 3, "generate", "no/where");
         await Refused(scenario, "has no checkpoint at step 7; available steps: 2", 3, "generate", $"{sweep.Id}/0@7");
         await Refused(
             scenario,
-            "--condition hat: there is no such condition; use a number from 0 to 3, or disc, square, diamond, ring",
+            "--condition hat: there is no such condition; use all, a number from 0 to 3, disc, square, diamond, ring",
             2,
             "generate",
             folder,
@@ -209,7 +206,7 @@ public sealed class CheckpointUseTests
         );
         await Refused(
             scenario,
-            "--count 0: must be a whole number from 1 to 10000\n--latent sideways: must be random or walk\nsee 'divco generate --help'",
+            "--count 0: must be a whole number from 1 to 1000000\n--latent sideways: must be random or walk\nsee 'divco generate --help'",
             2,
             "generate",
             folder,
@@ -268,7 +265,7 @@ public sealed class CheckpointUseTests
             .Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .SkipWhile(line =>
                 line.StartsWith("reading ", StringComparison.Ordinal)
-                || line.StartsWith("analysing ", StringComparison.Ordinal)
+                || line.StartsWith("using ", StringComparison.Ordinal)
             )
             .ToArray();
         Assert.All(reason.Split('\n').Zip(errors), line =>

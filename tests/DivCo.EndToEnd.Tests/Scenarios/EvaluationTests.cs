@@ -29,7 +29,9 @@ public sealed class EvaluationTests
         );
         Assert.Equal(Figures(alone), Figures(three));
         Assert.Equal(alone.Status.Trials.Single().Id, alone.Status.Best);
-        Assert.Single(Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")));
+
+        // Both trials share one classifier, and the real images' features, two kinds of radii and bins.
+        Assert.Equal(5, Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")).Length);
     }
 
     private static string Evaluated(int workers) =>

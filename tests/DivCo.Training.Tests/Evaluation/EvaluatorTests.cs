@@ -21,6 +21,7 @@ public sealed class EvaluatorTests : IDisposable
     };
 
     private readonly TemporaryFolder _folder = new();
+    private readonly HashSet<string> _activities = [];
     private readonly Modes _training = Modes.Create(32, 1, Split.Train);
     private readonly Modes _test = Modes.Create(32, 1, Split.Test);
 
@@ -31,7 +32,7 @@ public sealed class EvaluatorTests : IDisposable
     {
         using var evaluator = Evaluator(_settings);
         using var model = Model(TestTrials.Config());
-        var result = evaluator.Evaluate(model, TestContext.Current.CancellationToken);
+        var result = evaluator.Evaluate(model);
         Assert.Equal(400, result.Images);
         Assert.Equal(
             EvaluationMetrics
@@ -47,8 +48,37 @@ public sealed class EvaluatorTests : IDisposable
             "modes"
         );
 
-        using var another = Evaluator(_settings);
-        Assert.Equal(result.Metrics, another.Evaluate(model, TestContext.Current.CancellationToken).Metrics);
+        // The second evaluator finds everything about the real images in the cache.
+        Assert.NotEmpty(_activities);
+        _activities.Clear();
+        using var another = Evaluator(_settings, threads: 3);
+        Assert.Empty(_activities);
+        Assert.Equal(result.Metrics, another.Evaluate(model).Metrics);
+    }
+
+    [Fact]
+    public void A_damaged_cache_is_computed_again_with_the_same_bits_on_any_number_of_threads()
+    {
+        var encoder = ExportedNetworks.PathOf("encoder.pt2");
+        var settings = _settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder, Bins = 4 };
+        Evaluator(settings).Dispose();
+        var files = Directory.GetFiles(_folder).ToDictionary(file => file, File.ReadAllBytes);
+        Assert.Equal(4, files.Count); // features, two kinds of radii, and bins
+        Func<byte[], byte[]>[] damages =
+        [
+            _ => [],
+            bytes => bytes[..^1],
+            bytes => [.. bytes[..^1], (byte)(bytes[^1] ^ 1)],
+            _ => files.Values.MaxBy(bytes => bytes.Length)!.Reverse().ToArray(),
+        ];
+        files.Zip(damages).ToList().ForEach(pair => File.WriteAllBytes(pair.First.Key, pair.Second(pair.First.Value)));
+
+        Evaluator(settings, threads: 3).Dispose();
+        Assert.All(files, file => Assert.Equal(file.Value, File.ReadAllBytes(file.Key)));
+
+        Evaluator(settings with { Seed = 4 }).Dispose();
+        Evaluator(settings with { Samples = 100 }).Dispose();
+        Assert.Equal(12, Directory.GetFiles(_folder).Length);
     }
 
     [Theory]
@@ -97,7 +127,7 @@ public sealed class EvaluatorTests : IDisposable
             }
         );
         using var model = Model(TestTrials.Config());
-        var figures = evaluator.Evaluate(model, TestContext.Current.CancellationToken).Metrics;
+        var figures = evaluator.Evaluate(model).Metrics;
         Assert.Equal(
             [
                 EvaluationMetrics.Coverage,
@@ -118,10 +148,10 @@ public sealed class EvaluatorTests : IDisposable
         var encoder = ExportedNetworks.PathOf("encoder.pt2");
         using var evaluator = Evaluator(_settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder });
         using var model = Model(TestTrials.Config());
-        var generated = evaluator.Evaluate(model, TestContext.Current.CancellationToken);
-        var real = evaluator.EvaluateReal(model, TestContext.Current.CancellationToken).Metrics;
+        var generated = evaluator.Evaluate(model);
+        var real = evaluator.EvaluateReal(model).Metrics;
 
-        Assert.Empty(Directory.GetFiles(_folder.Path, "*", SearchOption.AllDirectories));
+        Assert.DoesNotContain(_activities, activity => activity.Contains("classifier", StringComparison.Ordinal));
         Assert.True(real[EvaluationMetrics.Frechet] < generated.Metrics[EvaluationMetrics.Frechet] / 10);
         Assert.True(real[EvaluationMetrics.Perceptual] > generated.Metrics[EvaluationMetrics.Perceptual] * 10);
         Assert.Contains(
@@ -144,9 +174,7 @@ public sealed class EvaluatorTests : IDisposable
 
         using var evaluator = Evaluator(_settings with { Metrics = [EvaluationMetrics.DifferentBins] });
         using var model = Model(TestTrials.Config(), _training);
-        var foreign = Assert.Throws<EvaluationException>(() =>
-            evaluator.Evaluate(model, TestContext.Current.CancellationToken)
-        );
+        var foreign = Assert.Throws<EvaluationException>(() => evaluator.Evaluate(model));
         Assert.Mentions(foreign.Message, "test split");
 
         string Refusal(EvaluationSettings settings) =>
@@ -179,8 +207,18 @@ public sealed class EvaluatorTests : IDisposable
         return copy.ToSnapshot();
     }
 
-    private Evaluator Evaluator(EvaluationSettings settings) =>
-        new(settings, _training, _test, _folder, ComputeDevice.Cpu, TestContext.Current.CancellationToken);
+    private Evaluator Evaluator(EvaluationSettings settings, int threads = 1) =>
+        new(
+            settings,
+            _training,
+            _test,
+            _folder,
+            ComputeDevice.Cpu,
+            new BatchRunner(threads, TestContext.Current.CancellationToken)
+            {
+                Progress = (activity, _) => _activities.Add(activity),
+            }
+        );
 
     private TrainedModel Model(TrainingConfig config, Dataset? dataset = null)
     {

@@ -51,7 +51,7 @@ public sealed class PairMetricsTests : IDisposable
             _test,
             _nets,
             ComputeDevice.Cpu,
-            TestContext.Current.CancellationToken
+            new BatchRunner(1, TestContext.Current.CancellationToken)
         );
         using var model = new TrainedModel(
             _config,
@@ -60,7 +60,7 @@ public sealed class PairMetricsTests : IDisposable
             folder.Written[^1].Path,
             ComputeDevice.Cpu
         );
-        var result = evaluator.Evaluate(model, TestContext.Current.CancellationToken);
+        var result = evaluator.Evaluate(model);
         Assert.Equal(150, result.Images);
         Assert.Equal(_metrics.Order(StringComparer.Ordinal), result.Metrics.Keys);
         Assert.Empty(Directory.EnumerateFileSystemEntries(_nets));
@@ -172,11 +172,9 @@ public sealed class PairMetricsTests : IDisposable
             modes.Test,
             _nets,
             ComputeDevice.Cpu,
-            TestContext.Current.CancellationToken
+            new BatchRunner(1, TestContext.Current.CancellationToken)
         );
-        var refused = Assert.Throws<EvaluationException>(() =>
-            evaluator.Evaluate(model, TestContext.Current.CancellationToken)
-        );
+        var refused = Assert.Throws<EvaluationException>(() => evaluator.Evaluate(model));
         Assert.Mentions(refused.Message, "l1_error", "modes");
     }
 

@@ -136,7 +136,7 @@ public sealed class RealRowTests : IDisposable
             test,
             _nets,
             ComputeDevice.Cpu,
-            TestContext.Current.CancellationToken
+            new BatchRunner(1, TestContext.Current.CancellationToken)
         );
         using var replica = new TrainingReplica(config, training, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
@@ -148,6 +148,6 @@ public sealed class RealRowTests : IDisposable
             "/results/step-000000-e1",
             ComputeDevice.Cpu
         );
-        return evaluator.EvaluateReal(model, TestContext.Current.CancellationToken);
+        return evaluator.EvaluateReal(model);
     }
 }

@@ -1,8 +1,12 @@
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
+using DivCo.Training.Tasks;
+using DivCo.Training.Tasks.Paired;
+using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Tests.Data.Folders;
+using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -16,62 +20,109 @@ public sealed class GivenImagesTests : IDisposable
 
     [Fact]
     public void A_sketch_is_translated_by_a_paired_model_as_an_input_of_its_data_set_is() =>
-        AssertSame(PairedTrials.Config(), PairedTrials.Waves, known: 0, ofDomainB: false);
+        AssertSame(PairedTrials.Config(), PairedTrials.Waves, known: 0);
+
+    [Fact]
+    public void A_sketch_is_translated_by_an_own_generator() =>
+        AssertSame(ExportedTrainingTests.Translating(PairedTrials.Config()), PairedTrials.Waves, known: 0);
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void A_photo_is_translated_by_an_unpaired_model_in_both_directions(bool ofDomainB) =>
-        AssertSame(
-            UnpairedTrials.Config(),
-            UnpairedTrials.Waves,
-            ofDomainB ? UnpairedTrials.Waves.CountA : 0,
-            ofDomainB
-        );
+        AssertSame(UnpairedTrials.Config(), UnpairedTrials.Waves, ofDomainB ? UnpairedTrials.Waves.CountA : 0);
 
     [Fact]
-    public void What_cannot_be_used_is_named_and_a_model_of_classes_takes_no_image()
+    public void An_image_of_another_size_is_mirrored_at_its_edges_and_cropped_again()
     {
-        _tree.Add("a.png", [1]).Add("b.png", [2]);
-        var message = Assert
-            .Throws<DatasetException>(() =>
-                InputImages.Read(PairedTrials.Config(), [_tree.File("a.png"), _tree.File("b.png")])
-            )
-            .Message;
-        Assert.Collection(
-            message.Split('\n'),
-            line => Assert.Mentions(line, _tree.File("a.png")),
-            line => Assert.Mentions(line, _tree.File("b.png"))
+        using var model = Create(PairedTrials.Config(), PairedTrials.Waves);
+        var generator = new ImageGenerator(model, seed: 5);
+        var latent = generator.RandomLatents(0, 1);
+        var small = Draw(40, 20, (x, y) => ImageTree.Level(1, 0, x, y));
+        var padded = Draw(64, 32, (x, y) => ImageTree.Level(1, 0, Math.Min(x, 79 - x), Math.Min(y, 39 - y)));
+        Assert.Equal(
+            generator.Generate(0, 1, latent, padded).Chunk(64).Take(20).SelectMany(row => row[..40]),
+            generator.Generate(0, 1, latent, small)
         );
-        Assert.Contains(
-            "generates images from a class",
-            Assert.Throws<DatasetException>(() => InputImages.Read(TestTrials.Config(), ["a.png"])).Message,
-            StringComparison.Ordinal
+
+        static Pixels Draw(int width, int height, Func<int, int, byte> level) =>
+            new(width, height, 1, [.. Enumerable.Range(0, width * height).Select(i => level(i % width, i / width))]);
+    }
+
+    [Theory]
+    [InlineData("paired", 0)]
+    [InlineData("unpaired", 0)]
+    [InlineData("unpaired", 3)]
+    public void A_style_is_the_mean_that_the_encoder_of_the_target_domain_returns(string task, int condition)
+    {
+        var config = task == "paired" ? PairedTrials.Config() : UnpairedTrials.Config();
+        using var model = Create(config, InputImages.CreatePlaceholder(config));
+        _tree.Add("style.png", seed: 1, 32, 32, grey: true);
+        float[] levels =
+        [
+            .. Enumerable.Range(0, 1024).Select(i => (float)((ImageTree.Level(1, 0, i % 32, i / 32) / 127.5) - 1)),
+        ];
+        using var image = ComputeDevice.Cpu.From<float>(levels, 1, 1, 32, 32);
+        var weights = model.Task.State.SelectMany(tensors => tensors.Constants).ToDictionary();
+        var (mean, _) =
+            task == "paired"
+                ? new ResNetEncoder(config.Model).Forward(weights, image)
+                : AttributeEncoder.Forward(weights, condition == 0 ? Domain.B : Domain.A, image);
+        var found = ImageWriter.ReadStyle(
+            _tree.File("style.png"),
+            new ImageGenerator(model, seed: 5),
+            config,
+            condition
         );
+        Assert.Equal(ComputeDevice.Read<float>(mean), found);
+    }
+
+    [Fact]
+    public void Several_folders_keep_their_names_and_results_never_share_one()
+    {
+        _tree.Add("a/day/1.png", [1]).Add("a/night/1.png", [1]).Add("b/day/1.png", [1]);
+        var found = InputImages.Find([_tree.File("a/day"), _tree.File("a/night")], BatchRunner.Inline);
+        Assert.Equal(["day/1", "night/1"], found.Images.Select(image => image.Name));
+        var refusal = Assert.Throws<DatasetException>(() =>
+            InputImages.Find([_tree.File("a/day"), _tree.File("b/day")], BatchRunner.Inline)
+        );
+        Assert.Mentions(refusal.Message, _tree.File("a/day/1.png"), _tree.File("b/day/1.png"));
     }
 
     public void Dispose() => _tree.Dispose();
+
+    private static TrainedModel Create(TrainingConfig config, Dataset dataset)
+    {
+        using var task = TaskCatalog.Create(config with { BatchSize = 1 }, dataset, ComputeDevice.Cpu);
+        TensorRecord[] weights =
+        [
+            .. from tensors in task.State
+            from tensor in tensors.Layout.Tensors
+            select new TensorRecord(
+                tensor.Name,
+                tensor.Shape,
+                ComputeDevice.Read<float>(tensors.Constants[tensor.Name])
+            ),
+        ];
+        return new TrainedModel(config, dataset, new TrainingSnapshot(0, weights, []), "here", ComputeDevice.Cpu);
+    }
 
     /// <summary>
     /// Writes an image of the data set to a file and translates the file. The result
     /// must be the same as for the original image, except for the rounding to 8 bits.
     /// </summary>
-    private void AssertSame(TrainingConfig config, Dataset dataset, int known, bool ofDomainB)
+    private void AssertSame(TrainingConfig config, Dataset dataset, int known)
     {
-        using var replica = new TrainingReplica(config, dataset, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
-        using var model = new TrainedModel(config, dataset, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
+        using var model = Create(config, dataset);
         var generator = new ImageGenerator(model, seed: 5);
-        _tree.Add("drawings/sketch.png", ImagePng.Encode(generator.ConditionImage(known), 1, 32));
+        _tree.Add("sketch.png", ImagePng.Encode(generator.ConditionImage(known), 1, 32));
 
-        var given = InputImages.Read(config, [_tree.File("drawings")]);
-        using var translating = new TrainedModel(config, given.Dataset, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
-        var translator = new ImageGenerator(translating, seed: 5) { ConditionNames = given.NamesOfConditions };
-        var condition = Assert.Single(given.Conditions(ofDomainB));
-        Assert.Equal("sketch", translator.ConditionNames![condition]);
+        using var translating = Create(config, InputImages.CreatePlaceholder(config));
+        var translator = new ImageGenerator(translating, seed: 5);
+        var input = InputImages.Read(_tree.File("sketch.png"), config, isScaled: !translator.TakesAnySize);
         var latents = generator.RandomLatents(known, 2);
-        var (expected, found) = (generator.Generate(known, latents), translator.Generate(condition, latents));
+        var expected = generator.Generate(known, 2, latents);
+        var found = translator.Generate(known == 0 ? 0 : translator.Conditions - 1, 2, latents, input);
         Assert.True(expected.Zip(found, (one, other) => Math.Abs(one - other)).Max() < 0.02);
     }
 }

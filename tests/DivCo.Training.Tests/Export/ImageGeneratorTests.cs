@@ -57,9 +57,8 @@ public sealed class ImageGeneratorTests : IDisposable
     public void A_walk_goes_from_one_random_code_to_another_in_even_steps_and_keeps_its_length()
     {
         var generator = new ImageGenerator(_model, 7);
-        var (walk, ends) = (generator.Interpolate(1, 9), generator.RandomLatents(1, 2));
-        var dim = generator.LatentDim;
-        var codes = walk.Chunk(dim).ToArray();
+        var (dim, ends) = (generator.LatentDim, generator.RandomLatents(1, 2));
+        var codes = Enumerable.Range(0, 9).Select(i => generator.Interpolate(1, i / 8.0)).ToArray();
         Assert.All(Enumerable.Range(0, dim), i => Assert.Equal((ends[i], ends[dim + i]), (codes[0][i], codes[8][i])));
         var lengths = codes.Select(code => Math.Sqrt(code.Sum(value => (double)value * value))).ToArray();
         Assert.All(lengths, length =>

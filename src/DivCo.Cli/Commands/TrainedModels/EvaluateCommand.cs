@@ -3,11 +3,9 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
-using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -18,12 +16,13 @@ internal static class EvaluateCommand
 {
     private const string Classifier = "classifier";
 
-    public static readonly Option<int> Samples = new("--samples")
-    {
-        Description = "Images to generate",
-        HelpName = "count",
-        DefaultValueFactory = _ => new EvaluationSettings().Samples,
-    };
+    public static readonly Option<int> Samples = Arguments.Count(
+        "--samples",
+        "Images to generate",
+        EvaluationSettings.MaxSamples,
+        EvaluationSettings.UsualSamples,
+        EvaluationSettings.MinSamples
+    );
     public static readonly Option<string?> Features = new("--features")
     {
         Description =
@@ -59,37 +58,28 @@ internal static class EvaluateCommand
             PerceptualNetwork = await TestNetworkAsync(Perceptual, arguments, cancel),
             Seed = arguments.GetValue(Seed) ?? 0,
         };
-        var (dataset, isReal) = (arguments.GetValue(Arguments.Dataset), arguments.GetValue(Real));
-        return await OfflineCheckpoint.UseAsync(
+        var isReal = arguments.GetValue(Real);
+        return await Inference.RunAsync(
             arguments,
-            checkpoint => Evaluate(checkpoint.LocateImages(dataset), settings, isReal, terminal, cancel),
+            terminal,
+            inference => Evaluate(inference, settings, isReal, terminal),
             cancel
         );
     }
 
-    private static void Evaluate(
-        OfflineCheckpoint checkpoint,
-        EvaluationSettings settings,
-        bool isReal,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private static void Evaluate(Inference inference, EvaluationSettings settings, bool isReal, Terminal terminal)
     {
+        var (checkpoint, size) = (inference.Checkpoint, inference.Checkpoint.Config.Model.ImageSize);
+        var runner = inference.FitIntoMemory((long)Evaluator.Rows * size * size, $"a batch of {Evaluator.Rows} images");
         terminal.WriteRemark("reading the images of the data set");
         var (training, test) = (checkpoint.OpenDataset(Split.Train), checkpoint.OpenDataset(Split.Test));
-        var nets = ServerOptions.FeatureNetsIn(ServerSettings.UserData());
-        terminal.WriteRemark("analysing the real images");
-        using var evaluator = new Evaluator(settings, training, test, nets, ComputeDevice.Cpu, cancel, share =>
-            terminal.WriteRemark(
-                $"training the classifier that compares images: {share * 100:0} % (once per data set, one to two minutes; resumes if interrupted)"
-            )
-        );
+        using var evaluator = new Evaluator(settings, training, test, CacheFolder.Features, inference.Device, runner);
         if (evaluator.Warning is { } warning)
         {
             terminal.WriteRemark($"warning: {warning}");
         }
 
-        using var model = checkpoint.CreateModel(test);
+        using var model = checkpoint.CreateModel(test, inference.Device);
         if (isReal && evaluator.CountRepeatedRealImages(model) is > 0 and var repeats)
         {
             terminal.WriteRemark(
@@ -98,20 +88,8 @@ internal static class EvaluateCommand
             );
         }
 
-        var tenth = -1;
-        var result = isReal
-            ? evaluator.EvaluateReal(model, cancel, Progress)
-            : evaluator.Evaluate(model, cancel, Progress);
+        var result = isReal ? evaluator.EvaluateReal(model) : evaluator.Evaluate(model);
         terminal.WriteResult(JsonNode.Parse(result.ToJson())!, FormatResult(result));
-
-        void Progress(double share)
-        {
-            if ((int)(share * 10) > tenth)
-            {
-                tenth = (int)(share * 10);
-                terminal.WriteRemark($"{(isReal ? "analysing real" : "generating")} images: {tenth}0 %");
-            }
-        }
     }
 
     /// <summary>Tests the network that an option names, and returns its path. Null for the classifier, which needs no file.</summary>

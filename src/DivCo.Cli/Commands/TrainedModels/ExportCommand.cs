@@ -8,7 +8,7 @@ namespace DivCo.Cli.Commands;
 internal static class ExportCommand
 {
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        OfflineCheckpoint.UseAsync(arguments, checkpoint => Export(checkpoint, arguments, terminal), cancel);
+        OfflineCheckpoint.UseAsync(arguments, terminal, checkpoint => Export(checkpoint, arguments, terminal), cancel);
 
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {

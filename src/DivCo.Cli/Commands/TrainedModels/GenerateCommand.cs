@@ -2,9 +2,8 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
 
 namespace DivCo.Cli.Commands;
@@ -14,18 +13,21 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class GenerateCommand
 {
-    private const int MaxCount = 10_000;
+    private const int MaxCount = 1_000_000;
+    private const int UsualCount = 16;
+    private const int MaxNamed = 5;
 
     public static readonly Option<string[]> Condition = new("--condition")
     {
-        Description = "Name or number of a condition; can be repeated (default: a few representative ones)",
+        Description = "Name or number of a condition, or all; can be repeated (default: a few representative ones)",
         HelpName = "condition",
         AllowMultipleArgumentsPerToken = true,
     };
 
     public static readonly Option<string[]> Input = new("--input")
     {
-        Description = "Image or folder of images to translate; can be repeated. Only for the tasks paired and unpaired",
+        Description =
+            "Image or folder of images to translate, with its subfolders; can be repeated. Only for the tasks paired and unpaired",
         HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -36,12 +38,41 @@ internal static class GenerateCommand
         "A",
         "B"
     );
-    public static readonly Option<int> Count = Arguments.Count("--count", "Images per condition", MaxCount, 16);
+    public static readonly Option<string> Size = Arguments.Either(
+        "--size",
+        "input: translate each image at its own size, if the network allows; model: scale it as in training",
+        "input",
+        "model"
+    );
+    public static readonly Option<int> Count = Arguments.Count(
+        "--count",
+        "Images per condition (default: 16; with --input, 1)",
+        MaxCount,
+        0
+    );
     public static readonly Option<string> Latent = Arguments.Either(
         "--latent",
         "random: independent latent codes; walk: a path between latent codes, also as an animated picture",
         "random",
         "walk"
+    );
+    public static readonly Option<string?> Latents = new("--latents")
+    {
+        Description =
+            "Latent codes to use for every condition: a safetensors file with one float32 tensor, [images, latent_dim]",
+        HelpName = "file",
+    };
+    public static readonly Option<string?> Style = new("--style")
+    {
+        Description = "Image whose look the results get. Only for models with an encoder",
+        HelpName = "image",
+    };
+    public static readonly Option<double?> Truncation = Arguments.Number(
+        "--truncation",
+        "Factor from 0 to 1 for the latent codes; a lower one gives more typical and less diverse images (default: 1)",
+        "factor",
+        0.0,
+        1.0
     );
     public static readonly Option<ulong?> Seed = Arguments.Seed(
         "Seed of the latent codes (default: the trial's own, as in its sample pictures)"
@@ -55,229 +86,265 @@ internal static class GenerateCommand
 
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        if (arguments.GetValue(Input) is { Length: > 0 } && arguments.GetValue(Condition) is { Length: > 0 })
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                "--condition: cannot be combined with --input, whose images are the conditions; remove one of them"
-            );
-        }
+        (Option Option, Option[] Others)[] exclusive =
+        [
+            (Input, [Condition, Part]),
+            (Latents, [Count, Latent, Seed]),
+            (Style, [Count, Latent, Seed, Latents]),
+        ];
+        string[] errors =
+        [
+            .. from rule in exclusive
+            from other in rule.Others
+            where IsGiven(rule.Option) && IsGiven(other)
+            select $"{other.Name}: cannot be combined with {rule.Option.Name}; remove one of them",
+            .. from option in (Option[])[From, Size]
+            where IsGiven(option) && !IsGiven(Input)
+            select $"{option.Name}: only works with --input",
+        ];
+        return errors.Length > 0
+            ? throw new CommandException(ExitCode.Usage, errors)
+            : Inference.RunAsync(arguments, terminal, inference => Generate(inference, arguments, terminal), cancel);
 
-        var dataset = arguments.GetValue(Arguments.Dataset);
-        return OfflineCheckpoint.UseAsync(
-            arguments,
-            checkpoint => Generate(checkpoint.LocateImages(dataset), arguments, terminal, cancel),
-            cancel
-        );
+        bool IsGiven(Option option) => arguments.GetResult(option) is { Implicit: false };
     }
 
-    private static void Generate(
-        OfflineCheckpoint checkpoint,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private static void Generate(Inference inference, ParseResult arguments, Terminal terminal)
     {
-        var (count, walks) = (arguments.GetValue(Count), arguments.GetValue(Latent) == "walk");
-        var given = arguments.GetValue(Input) is { Length: > 0 } inputs ? Read(checkpoint, inputs) : null;
-        using var model = checkpoint.CreateModel(given?.Dataset ?? Data(checkpoint, arguments.GetValue(Part)!));
-        var seed = arguments.GetValue(Seed) ?? checkpoint.Config.Seed;
-        var generator = given is null
-            ? new ImageGenerator(model, seed)
-            : new ImageGenerator(model, seed) { ConditionNames = given.NamesOfConditions };
-        var conditions = given?.Conditions(arguments.GetValue(From) == "B")
+        // 1. Load the model, and choose the conditions and the latents.
+        var (checkpoint, config) = (inference.Checkpoint, inference.Checkpoint.Config);
+        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, inference) : null;
+        var dataset = inputs is null
+            ? Data(checkpoint, arguments.GetValue(Part)!)
+            : InputImages.CreatePlaceholder(config);
+        using var model = checkpoint.CreateModel(dataset, inference.Device);
+        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
+        var direction = arguments.GetValue(From) == "B" ? generator.Conditions - 1 : 0;
+        var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image.Path)).ToList()
             ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
+        var (count, latents) = ChooseLatents(arguments, generator, config, conditions);
+        var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
+
+        // 2. Check that the largest image fits into memory.
+        var (size, scales) = (generator.ImageSize, !generator.TakesAnySize || arguments.GetValue(Size) == "model");
+        var others = inputs?.Images.Where(image => image.Size is { } own && own != (size, size)).ToList() ?? [];
+        var runner =
+            !scales && others.MaxBy(image => generator.CountPixels(image.Size!.Value)) is { Size: { } largest } input
+                ? inference.FitIntoMemory(
+                    Math.Max(generator.CountPixels(largest), size * size),
+                    $"{input.Path}, with {largest.Width} x {largest.Height} pixels,",
+                    "make it smaller, or use --size model"
+                )
+                : inference.FitIntoMemory((long)generator.Rows * size * size, "a batch of images");
+        if (others.Count > 0)
+        {
+            terminal.WriteRemark(DescribeSizes(others.Count, generator, config, scales));
+        }
+
+        // 3. Write the files.
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "generated");
-        var images = new List<object>();
-        var rows = new List<float[]>();
-        var codes = new List<float>();
-        foreach (var condition in conditions)
+        var writer = new ImageWriter(generator, config, conditions, count, (condition, index) =>
+            Array.ConvertAll(latents(condition, index), value => value * truncation)
+        )
         {
-            cancel.ThrowIfCancellationRequested();
-            var latents = walks ? generator.Interpolate(condition, count) : generator.RandomLatents(condition, count);
-            var row = generator.Generate(condition, count, latents);
-            rows.Add(row);
-            var name = ConditionNames.FileNameOf(condition, generator);
-            codes.AddRange(latents);
-            for (var i = 0; i < count; i++)
-            {
-                var path = Path.Combine(folder, $"{name}-{i:D4}.png");
-                File.WriteAllBytes(
-                    path,
-                    ImagePng.Encode(
-                        row.AsSpan(i * row.Length / count, row.Length / count),
-                        generator.Channels,
-                        generator.ImageSize
-                    )
-                );
-                images.Add(
-                    new
-                    {
-                        path,
-                        condition = ConditionNames.NameOf(condition, generator),
-                        number = i,
-                    }
-                );
-            }
+            IsWalk = arguments.GetValue(Latent) == "walk" && count > 1,
+            ScalesInputs = scales,
+        };
+        using var interrupted = runner.Abort.Register(() => terminal.WriteRemark($"the images so far are in {folder}"));
+        var unusable = writer.Write(folder, runner);
+
+        // 4. Report what was written and what was left out.
+        List<string> leftOut = [.. unusable, .. inputs?.LeftOut ?? []];
+        leftOut.Take(MaxNamed).ToList().ForEach(reason => terminal.WriteRemark($"left out: {reason}"));
+        var images = (long)(conditions.Count - unusable.Count) * count;
+        if (images == 0)
+        {
+            throw new CommandException(ExitCode.Failed, "--input: none of the files is a usable image");
         }
 
-        // Save the latent codes, so that users can generate the same images with the exported network.
-        if (codes.Count > 0)
-        {
-            using var file = File.Create(Path.Combine(folder, "latents.safetensors"));
-            Safetensors.Write(
-                file,
-                [new TensorRecord("latents", [images.Count, generator.LatentDim], codes.ToArray())]
-            );
-        }
-
-        var pictures = new GeneratedPictures(generator, conditions, rows);
-        var grid = Path.Combine(folder, "grid.png");
-        File.WriteAllBytes(grid, pictures.Grid(count));
-        var animation = walks && count > 1 ? Path.Combine(folder, "walk.webp") : null;
-        if (animation is not null)
-        {
-            File.WriteAllBytes(animation, pictures.Animation(count));
-        }
-
+        var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
+        var animation = writer.IsWalk ? Path.Combine(folder, ImageWriter.Animation) : null;
+        var omitted = leftOut.Count > 0 ? $"; left out: {leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
             new
             {
                 checkpoint = checkpoint.Folder,
                 step = checkpoint.Manifest.Step,
+                folder,
                 grid,
                 animation,
                 images,
+                scaled = scales ? others.Count : 0,
+                leftOut,
             },
-            $"{CountText.Format(images.Count, "image")} of {CountText.Format(conditions.Count, "condition")} in {folder}; all in one picture: {grid}{(animation is null ? "" : $"; animated: {animation}")}"
+            $"{CountText.Format(images, "image")} in {folder}{omitted}; overview: {grid}{(animation is null ? "" : $"; animated: {animation}")}"
         );
     }
 
-    private static InputImages Read(OfflineCheckpoint checkpoint, string[] inputs)
+    private static InputImages FindInputs(string[] paths, Inference inference)
     {
+        if (inference.Checkpoint.Config.Task == "class_conditional")
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "--input: task class_conditional generates images from a class, not from an image; choose classes with --condition"
+            );
+        }
+
+        var inputs = InputImages.Find(paths, inference.Runner);
+        return inputs.Images.Count > 0
+            ? inputs
+            : throw new CommandException(
+                ExitCode.Usage,
+                [
+                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}",
+                    .. inputs.LeftOut.Take(MaxNamed),
+                ]
+            );
+    }
+
+    private static string DescribeSizes(int inputs, ImageGenerator generator, TrainingConfig config, bool scales)
+    {
+        var (counted, size) = (CountText.Format(inputs, "image"), $"{generator.ImageSize} x {generator.ImageSize}");
+        if (!scales)
+        {
+            return $"translating {counted} at their own size, but the model was trained on {size}; to scale them as in training, use --size model";
+        }
+
+        var method = config.Dataset.Crop is false ? "squeezing" : "scaling the middle square of";
+        return $"{method} {counted} to {size}, as in training{(generator.TakesAnySize ? "" : "; the generator takes no other size")}";
+    }
+
+    /// <summary>Returns the number of images for each condition, and their latents.</summary>
+    private static (int Count, LatentSource Latents) ChooseLatents(
+        ParseResult arguments,
+        ImageGenerator generator,
+        TrainingConfig config,
+        List<ImageCondition> conditions
+    )
+    {
+        var (file, style) = (arguments.GetValue(Latents), arguments.GetValue(Style));
         try
         {
-            return InputImages.Read(checkpoint.Config, inputs);
+            if (style is not null)
+            {
+                var encoded = conditions
+                    .DistinctBy(condition => condition.Number)
+                    .ToDictionary(
+                        one => one.Number,
+                        one => ImageWriter.ReadStyle(style, generator, config, one.Number)
+                    );
+                return (1, (condition, _) => encoded[condition]);
+            }
+
+            if (file is not null)
+            {
+                var given = ImageWriter.ReadLatents(file, generator.LatentDim, MaxCount);
+                return (given.Length, (_, index) => given[index]);
+            }
         }
-        catch (DatasetException e)
+        catch (InvalidDataException e)
         {
-            throw new CommandException(ExitCode.Usage, [.. e.Message.Split('\n').Select(line => $"--input: {line}")]);
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{(style is null ? Latents : Style).Name} {style ?? file}: {e.Message}"
+            );
         }
+
+        var walks = arguments.GetValue(Latent) == "walk";
+        var usual = generator.LatentDim == 0 || (conditions[0].Input is not null && !walks) ? 1 : UsualCount;
+        var count = arguments.GetValue(Count) is > 0 and var asked ? asked : usual;
+        if (count > 1 && generator.LatentDim == 0)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--count {count}: the model has no latents, so all images of a condition would be equal; use 1"
+            );
+        }
+
+        return walks
+            ? (count, (condition, index) => generator.Interpolate(condition, (double)index / Math.Max(1, count - 1)))
+            : (count, (condition, index) => generator.RandomLatents(condition, count: 1, index));
     }
 
     /// <summary>
     /// Returns the data set that defines the conditions. Reads the images only if the checkpoint contains no class names, because the conditions are
-    /// images .
+    /// images.
     /// </summary>
-    private static Dataset Data(OfflineCheckpoint checkpoint, string split) =>
-        checkpoint.Manifest.ClassNames is { } names
-            ? LabelledImages.WithoutImages(names, checkpoint.Config.Model.Channels, checkpoint.Config.Model.ImageSize)
-            : checkpoint.OpenDataset(
-                checkpoint.Config.Task == "class_conditional" || split == "train" ? Split.Train : Split.Test
-            );
-}
-
-/// <summary>
-/// Generated images combined into pictures. Each condition has a row. If the condition is an image, the row begins with it. A picture has a maximum
-/// size; further rows and columns are left out.
-/// </summary>
-/// <param name="rows">Images of each condition, [count, C, H, W].</param>
-internal sealed class GeneratedPictures(
-    ImageGenerator generator,
-    IReadOnlyList<int> conditions,
-    IReadOnlyList<float[]> rows
-)
-{
-    private const int MaxRows = 100;
-    private const int MaxColumns = 64;
-
-    private readonly int _shown = Math.Min(rows.Count, MaxRows);
-    private readonly int _length = generator.Channels * generator.ImageSize * generator.ImageSize;
-    private readonly IReadOnlyList<float[]?> _inputs = [.. conditions.Take(MaxRows).Select(generator.ConditionImage)];
-
-    /// <summary>Returns one picture with all images. Each column belongs to one latent code.</summary>
-    public byte[] Grid(int count)
+    private static Dataset Data(OfflineCheckpoint checkpoint, string split)
     {
-        var columns = Math.Min(count, MaxColumns);
-        return SampleGrid.EncodePng(
-            Images(0, columns),
-            _shown,
-            columns + First,
-            generator.Channels,
-            generator.ImageSize,
-            Names
-        );
+        if (checkpoint.Manifest.ClassNames is { } names)
+        {
+            return LabelledImages.WithoutImages(
+                names,
+                checkpoint.Config.Model.Channels,
+                checkpoint.Config.Model.ImageSize
+            );
+        }
+
+        try
+        {
+            return checkpoint.OpenDataset(split == "train" ? Split.Train : Split.Test);
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "the data set has no test images to translate; name images with --input, or use --split train"
+            );
+        }
     }
-
-    /// <summary>Returns an animated picture with a single column of images. Each frame shows the next latent code.</summary>
-    public byte[] Animation(int count) =>
-        SampleGrid.EncodeAnimation(
-            [.. Enumerable.Range(0, Math.Min(count, MaxColumns)).Select(frame => Images(frame, 1))],
-            _shown,
-            1 + First,
-            generator.Channels,
-            generator.ImageSize,
-            Names
-        );
-
-    private int First => _inputs[0] is null ? 0 : 1;
-
-    private IEnumerable<string>? Names =>
-        generator.ConditionNames is { } names
-            ? conditions.Take(_shown).Select(condition => SampleGrid.Label(names[condition], condition))
-            : null;
-
-    private float[] Images(int first, int columns) =>
-        [
-            .. Enumerable
-                .Range(0, _shown)
-                .SelectMany(row =>
-                    (float[])[.. _inputs[row] ?? [], .. rows[row].AsSpan(first * _length, columns * _length)]
-                ),
-        ];
 }
 
-/// <summary>Conditions as users write them: the name of a class, or a number.</summary>
+/// <summary>Conditions as users write them: the name of a class, a number, or <c>all</c>.</summary>
 internal static class ConditionNames
 {
     private const int MaxListed = 20;
+    private const int MaxLetters = 50;
 
     /// <exception cref="CommandException">One of the given conditions doesn't exist. The message lists the existing conditions.</exception>
-    public static IReadOnlyList<int> Resolve(IReadOnlyList<string> given, ImageGenerator generator) =>
-        given.Count == 0
-            ? generator.PictureConditions
-            : [.. given.Select(name => Resolve(name, generator.ConditionNames, generator.Conditions))];
-
-    public static string NameOf(int condition, ImageGenerator generator) =>
-        generator.ConditionNames?[condition] ?? $"{condition}";
-
-    /// <summary>
-    /// Returns a condition's name for use in file names. It contains only letters, digits and dashes, and is different for each condition.
-    /// </summary>
-    public static string FileNameOf(int condition, ImageGenerator generator) =>
-        generator.ConditionNames is { } names
-            ? $"{condition}-{string.Concat(names[condition].Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'))}"
-            : $"{condition}";
-
-    internal static int Resolve(string name, IReadOnlyList<string>? names, int count)
+    public static List<ImageCondition> Resolve(IReadOnlyList<string> given, ImageGenerator generator)
     {
-        var named = names?.ToList().FindIndex(known => known.Equals(name, StringComparison.OrdinalIgnoreCase)) ?? -1;
-        if (named >= 0)
-        {
-            return named;
-        }
-
-        if (int.TryParse(name, out var number) && number >= 0 && number < count)
-        {
-            return number;
-        }
-
-        var allowed = $"a number from 0 to {count - 1}";
-        if (names is not null)
-        {
-            allowed += $", or {string.Join(", ", names.Take(MaxListed))}{(names.Count > MaxListed ? ", ..." : "")}";
-        }
-
-        throw new CommandException(ExitCode.Usage, $"--condition {name}: there is no such condition; use {allowed}");
+        var names = generator.ConditionNames;
+        var numbers =
+            given.Count == 0
+                ? generator.PictureConditions
+                : given.SelectMany(name => Resolve(name, names, generator.Conditions));
+        return [.. numbers.Distinct().Select(number => new ImageCondition(number, FileNameOf(number, names?[number])))];
     }
+
+    /// <summary>Returns the conditions that a word means. If a class is named by a number, no number means a position.</summary>
+    internal static IEnumerable<int> Resolve(string name, IReadOnlyList<string>? names, int count)
+    {
+        var known = names?.ToList() ?? [];
+        var named = known.Contains(name)
+            ? known.IndexOf(name)
+            : known.FindIndex(one => one.Equals(name, StringComparison.OrdinalIgnoreCase));
+        if (named >= 0 || name == "all")
+        {
+            return named >= 0 ? [named] : Enumerable.Range(0, count);
+        }
+
+        var hasPositions = !known.Exists(IsNumber);
+        if (hasPositions && int.TryParse(name, out var number) && number >= 0 && number < count)
+        {
+            return [number];
+        }
+
+        var positions = hasPositions ? $", a number from 0 to {count - 1}" : "";
+        var listed =
+            string.Concat(known.Take(MaxListed).Select(one => $", {one}")) + (known.Count > MaxListed ? ", ..." : "");
+        throw new CommandException(
+            ExitCode.Usage,
+            $"--condition {name}: there is no such condition; use all{positions}{listed}"
+        );
+    }
+
+    /// <summary>Returns the start of the file names of a condition. It has only letters, digits and dashes, and is different for each condition.</summary>
+    internal static string FileNameOf(int condition, string? name) =>
+        name is null || IsNumber(name)
+            ? name ?? $"{condition}"
+            : $"{condition}-{string.Concat(name.Take(MaxLetters).Select(c => char.IsLetterOrDigit(c) ? c : '-'))}";
+
+    private static bool IsNumber(string name) => name.Length is > 0 and <= MaxLetters && name.All(char.IsAsciiDigit);
 }

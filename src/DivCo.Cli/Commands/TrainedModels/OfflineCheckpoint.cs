@@ -37,6 +37,7 @@ internal sealed record OfflineCheckpoint(
     /// <summary>Opens the checkpoint that a command names, and calls <paramref name="use"/>. If it's on a cluster, downloads it first.</summary>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
+        Terminal terminal,
         Action<OfflineCheckpoint> use,
         CancellationToken cancel
     )
@@ -48,6 +49,7 @@ internal sealed record OfflineCheckpoint(
                 arguments.GetValue(Arguments.Checkpoint)!,
                 temporary,
                 arguments,
+                terminal,
                 cancel
             );
             return await Computation.RunAsync(
@@ -177,7 +179,8 @@ internal sealed record OfflineCheckpoint(
     }
 
     /// <exception cref="CheckpointException">The weights don't fit the networks.</exception>
-    public TrainedModel CreateModel(Dataset dataset) => new(Config, dataset, Snapshot, Folder, ComputeDevice.Cpu);
+    public TrainedModel CreateModel(Dataset dataset, ComputeDevice device) =>
+        new(Config, dataset, Snapshot, Folder, device);
 
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
@@ -187,28 +190,50 @@ internal sealed record OfflineCheckpoint(
         string text,
         string temporary,
         ParseResult arguments,
+        Terminal terminal,
         CancellationToken cancel
     )
     {
-        if (Directory.Exists(text))
+        // A sweep is often named like the folder of its images.
+        if (Directory.Exists(text) && (!SweepId.IsValid(text) || File.Exists(Path.Combine(text, TrialName))))
         {
             return (Path.GetFullPath(text), null);
         }
 
-        var (trial, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
-        if (!TrialId.TryParse(trial, out _))
+        var (name, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
+        var isTrial = TrialId.TryParse(name, out var id);
+        if (!isTrial && !SweepId.IsValid(name))
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected a checkpoint folder, <sweep>/<index> or <sweep>/<index>@<step>"
+                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected a checkpoint folder, <sweep> or <sweep>/<index>, optionally with @<step> or @best"
             );
         }
 
         using var connection = SweepCommands.Connect(arguments);
+        var sweep = await connection.Sweeps.GetAsync(
+            new() { Id = isTrial ? id.Sweep : name, WithoutTrials = true },
+            ClusterConnection.WithDeadline(cancel)
+        );
+        var trial = isTrial ? name : sweep.Status.Best;
+        if (trial.Length == 0)
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"{name} has no best trial yet; name a trial, such as {name}/0"
+            );
+        }
+
         var all = (
             await connection.Checkpoints.ListAsync(new() { TrialId = trial }, ClusterConnection.WithDeadline(cancel))
         ).Checkpoints;
-        var chosen = Choose(all, trial, step);
+        var chosen = Choose([.. all], trial, step, sweep.Spec.Metric);
+        terminal.WriteRemark($"using step {chosen.Step} of {trial}");
+        if (step is null)
+        {
+            BestCheckpoint.Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
+        }
+
         if (connection.IsFolder)
         {
             return (chosen.Path, null);
@@ -222,23 +247,27 @@ internal sealed record OfflineCheckpoint(
         return (Path.Combine(temporary, chosen.Name), chosen.Path);
     }
 
-    /// <param name="step">Step or name of the checkpoint. Null for the last checkpoint.</param>
+    /// <param name="step">Step or name of the checkpoint, or "best". Null for the last checkpoint.</param>
     private static Protocol.V1.Checkpoint Choose(
-        IReadOnlyList<Protocol.V1.Checkpoint> all,
+        List<Protocol.V1.Checkpoint> all,
         string trial,
-        string? step
-    ) =>
-        (
-            step is null
-                ? all.LastOrDefault()
-                : all.LastOrDefault(checkpoint =>
-                    checkpoint.Name == step || (int.TryParse(step, out var number) && checkpoint.Step == number)
-                )
-        )
-        ?? throw new CommandException(
-            ExitCode.NotFound,
-            step is null
-                ? $"{trial} has no checkpoint yet"
-                : $"{trial} has no checkpoint at step {step}; available steps: {string.Join(", ", all.Select(checkpoint => checkpoint.Step))}"
-        );
+        string? step,
+        Protocol.V1.Metric metric
+    )
+    {
+        var (chosen, wanted) = step switch
+        {
+            null => (all.LastOrDefault(), "yet"),
+            "best" => (BestCheckpoint.Find(all, metric), $"with a value of {metric.Name}"),
+            _ => (
+                all.LastOrDefault(one =>
+                    one.Name == step || (int.TryParse(step, out var number) && one.Step == number)
+                ),
+                $"at step {step}"
+            ),
+        };
+        var available = all.Count == 0 ? "" : $"; available steps: {string.Join(", ", all.Select(one => one.Step))}";
+        return chosen
+            ?? throw new CommandException(ExitCode.NotFound, $"{trial} has no checkpoint {wanted}{available}");
+    }
 }

@@ -18,9 +18,8 @@ internal abstract class ClassifierData(Dataset dataset)
 
     public string Name => dataset.Name;
 
-    public string Sha256 => dataset.Sha256;
-
-    public ImagePreparation? Preparation => dataset.Preparation;
+    /// <inheritdoc cref="FeatureCache.Describe"/>
+    public string Content => FeatureCache.Describe(dataset);
 
     public int Channels => dataset.Channels;
 

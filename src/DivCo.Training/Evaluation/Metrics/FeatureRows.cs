@@ -67,6 +67,8 @@ internal sealed class FeatureRows
 internal static class RowProducts
 {
     private const int BlockRows = 256;
+    private const int FewestRows = 32;
+    private const int BlockValues = 1 << 19; // with many columns, a block has fewer rows
 
     private static readonly Scalar _one = 1.ToScalar();
     private static readonly Scalar _minusTwo = (-2).ToScalar();
@@ -84,7 +86,7 @@ internal static class RowProducts
         rows.CheckComparable(columns);
         using var scope = NewDisposeScope();
         var right = Matrix(columns, 0, columns.Count).t();
-        ForBlocks(rows, block => block.mm(right), take);
+        ForBlocks(rows, columns.Count, block => block.mm(right), BatchRunner.Inline, take);
     }
 
     /// <summary>
@@ -92,17 +94,17 @@ internal static class RowProducts
     /// <paramref name="columns"/>. Rounding never makes them negative.
     /// </summary>
     /// <exception cref="ArgumentException">The rows of the two sets differ in length.</exception>
-    public static void SquaredDistances(FeatureRows rows, FeatureRows columns, TakeRow take)
+    public static void SquaredDistances(FeatureRows rows, FeatureRows columns, BatchRunner? runner, TakeRow take)
     {
         rows.CheckComparable(columns);
         using var scope = NewDisposeScope();
         var right = Matrix(columns, 0, columns.Count);
         var (transposed, squares) = (right.t(), right.mul(right).sum(dim: 1).unsqueeze(0));
-        ForBlocks(rows, Distances, take);
+        ForBlocks(rows, columns.Count, Distances, runner ?? BatchRunner.Inline, take);
 
         // |x|^2 + |y|^2 - 2 x·y. The inputs are float32 and the sum is float64, so cancellation costs only a few float64 ulps of the squared norms.
         Tensor Distances(Tensor block) =>
-            block.mul(block).sum(dim: 1, keepdim: true).add(squares, _one).add(block.mm(transposed), _minusTwo).relu();
+            block.mul(block).sum(dim: 1, keepdim: true).add(squares, _one).add_(block.mm(transposed), _minusTwo).relu_();
     }
 
     /// <summary>Returns a range of rows as a new float64 tensor, [count, length].</summary>
@@ -111,17 +113,28 @@ internal static class RowProducts
             .Cpu.From(rows.Values.Span.Slice(start * rows.Length, count * rows.Length), count, rows.Length)
             .to(float64);
 
-    private static void ForBlocks(FeatureRows rows, Func<Tensor, Tensor> compute, TakeRow take)
+    private static void ForBlocks(
+        FeatureRows rows,
+        int columns,
+        Func<Tensor, Tensor> compute,
+        BatchRunner runner,
+        TakeRow take
+    )
     {
-        for (var start = 0; start < rows.Count; start += BlockRows)
+        var (size, row) = (Math.Clamp(BlockValues / columns, FewestRows, BlockRows), 0);
+        foreach (var values in runner.Run("finding nearest neighbours", (rows.Count + size - 1) / size, Compute))
+        {
+            for (var start = 0; start < values.Length; start += columns)
+            {
+                take(row++, values.AsSpan(start, columns));
+            }
+        }
+
+        double[] Compute(long block)
         {
             using var scope = NewDisposeScope();
-            var count = Math.Min(BlockRows, rows.Count - start);
-            ReadOnlySpan<double> values = ComputeDevice.Read<double>(compute(Matrix(rows, start, count)));
-            for (var i = 0; i < count; i++)
-            {
-                take(start + i, values.Slice(i * (values.Length / count), values.Length / count));
-            }
+            var start = (int)block * size;
+            return ComputeDevice.Read<double>(compute(Matrix(rows, start, Math.Min(size, rows.Count - start))));
         }
     }
 }

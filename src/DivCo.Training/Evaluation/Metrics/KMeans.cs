@@ -13,26 +13,42 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
 {
     /// <param name="clusters">Number of clusters, at most the number of rows.</param>
     /// <exception cref="ArgumentOutOfRangeException">There are more clusters than rows, or an argument is below 1.</exception>
-    public static KMeans Fit(FeatureRows rows, int clusters, int starts, int maxIterations, ulong seed)
+    public static KMeans Fit(
+        FeatureRows rows,
+        int clusters,
+        int starts,
+        int maxIterations,
+        ulong seed,
+        BatchRunner? runner = null
+    )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(clusters, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(clusters, rows.Count);
         ArgumentOutOfRangeException.ThrowIfLessThan(starts, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(maxIterations, 1);
         var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
+        var silent = runner is null ? null : runner with { Progress = null };
         return Enumerable
             .Range(0, starts)
-            .Select(start => Run(rows, Seeds(rows, clusters, stream, (uint)start), maxIterations))
+            .Select(start =>
+            {
+                runner?.Progress?.Invoke("clustering real images", (double)start / starts);
+                return Run(rows, Seeds(rows, clusters, stream, (uint)start, silent), maxIterations, silent);
+            })
             .MinBy(run => run.Inertia)!;
     }
 
     /// <summary>
     /// Returns the nearest centre of each row, and the squared distance to it. If several centres are equally near, the first one is used.
     /// </summary>
-    public static (int[] Nearest, double[] SquaredDistances) Assign(FeatureRows rows, FeatureRows centres)
+    public static (int[] Nearest, double[] SquaredDistances) Assign(
+        FeatureRows rows,
+        FeatureRows centres,
+        BatchRunner? runner = null
+    )
     {
         var (nearest, squared) = (new int[rows.Count], new double[rows.Count]);
-        RowProducts.SquaredDistances(rows, centres, (row, distances) =>
+        RowProducts.SquaredDistances(rows, centres, runner, (row, distances) =>
         {
             var best = 0;
             for (var i = 1; i < distances.Length; i++)
@@ -45,14 +61,14 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
         return (nearest, squared);
     }
 
-    private static KMeans Run(FeatureRows rows, FeatureRows centres, int maxIterations)
+    private static KMeans Run(FeatureRows rows, FeatureRows centres, int maxIterations, BatchRunner? runner)
     {
-        var (assignment, squared) = Assign(rows, centres);
+        var (assignment, squared) = Assign(rows, centres, runner);
         for (var iteration = 1; iteration < maxIterations; iteration++)
         {
             centres = Means(rows, assignment, squared, centres.Count);
             var before = assignment;
-            (assignment, squared) = Assign(rows, centres);
+            (assignment, squared) = Assign(rows, centres, runner);
             if (assignment.AsSpan().SequenceEqual(before))
             {
                 break;
@@ -105,14 +121,20 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
     /// Chooses the first centre at random. Each further centre is drawn with a probability proportional to its squared distance from the
     /// nearest chosen centre.
     /// </summary>
-    private static FeatureRows Seeds(FeatureRows rows, int clusters, PhiloxStream stream, uint start)
+    private static FeatureRows Seeds(
+        FeatureRows rows,
+        int clusters,
+        PhiloxStream stream,
+        uint start,
+        BatchRunner? runner
+    )
     {
         List<int> chosen = [RandomOrder.Below(rows.Count, stream, start, element: 0, time: 1)];
         var nearest = new double[rows.Count];
         nearest.AsSpan().Fill(double.PositiveInfinity);
         while (chosen.Count < clusters)
         {
-            RowProducts.SquaredDistances(rows, rows.Select([chosen[^1]]), (row, distances) =>
+            RowProducts.SquaredDistances(rows, rows.Select([chosen[^1]]), runner, (row, distances) =>
                 nearest[row] = Math.Min(nearest[row], distances[0])
             );
             var place = PhiloxStream.ToUniform(stream.Bits(1, start, 0, (uint)chosen.Count)) * nearest.Sum();

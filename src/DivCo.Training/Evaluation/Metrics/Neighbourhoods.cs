@@ -1,3 +1,5 @@
+using DivCo.Training.Torch;
+
 namespace DivCo.Training.Evaluation.Metrics;
 
 /// <summary>
@@ -11,13 +13,13 @@ internal sealed record Neighbourhoods(FeatureRows Centres, double[] SquaredRadii
     /// <summary>Finds the radius of each sample's ball.</summary>
     /// <param name="neighbours">k, at least 1 and less than the number of rows.</param>
     /// <exception cref="ArgumentOutOfRangeException">k is out of range.</exception>
-    public static Neighbourhoods Fit(FeatureRows rows, int neighbours)
+    public static Neighbourhoods Fit(FeatureRows rows, int neighbours, BatchRunner? runner = null)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(neighbours, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(neighbours, rows.Count);
         var radii = new double[rows.Count];
         var nearest = new double[neighbours];
-        RowProducts.SquaredDistances(rows, rows, (row, distances) =>
+        RowProducts.SquaredDistances(rows, rows, runner, (row, distances) =>
         {
             nearest.AsSpan().Fill(double.PositiveInfinity);
             for (var other = 0; other < distances.Length; other++)
@@ -34,10 +36,10 @@ internal sealed record Neighbourhoods(FeatureRows Centres, double[] SquaredRadii
     }
 
     /// <summary>Returns the share of <paramref name="samples"/> that lie in at least one ball or on its border.</summary>
-    public double ShareWithin(FeatureRows samples)
+    public double ShareWithin(FeatureRows samples, BatchRunner? runner)
     {
         var within = 0;
-        RowProducts.SquaredDistances(samples, Centres, (_, distances) =>
+        RowProducts.SquaredDistances(samples, Centres, runner, (_, distances) =>
         {
             for (var i = 0; i < distances.Length; i++)
             {
@@ -75,8 +77,8 @@ internal sealed record PrecisionRecall(double Precision, double Recall)
     /// <summary>Number of neighbours, k, that determines the radius of each ball. The value is that of the paper.</summary>
     public const int Neighbours = 3;
 
-    public static PrecisionRecall Compute(Neighbourhoods real, Neighbourhoods generated) =>
-        new(real.ShareWithin(generated.Centres), generated.ShareWithin(real.Centres));
+    public static PrecisionRecall Compute(Neighbourhoods real, Neighbourhoods generated, BatchRunner? runner = null) =>
+        new(real.ShareWithin(generated.Centres, runner), generated.ShareWithin(real.Centres, runner));
 }
 
 /// <summary>
@@ -94,11 +96,16 @@ internal sealed record DensityCoverage(double Density, double Coverage)
     public const int Neighbours = 5;
 
     /// <param name="real">Neighbourhoods of the real samples. They must have been created with the same <paramref name="neighbours"/>.</param>
-    public static DensityCoverage Compute(Neighbourhoods real, FeatureRows generated, int neighbours = Neighbours)
+    public static DensityCoverage Compute(
+        Neighbourhoods real,
+        FeatureRows generated,
+        int neighbours,
+        BatchRunner? runner = null
+    )
     {
         long inside = 0;
         var covered = new bool[real.Centres.Count];
-        RowProducts.SquaredDistances(generated, real.Centres, (_, distances) =>
+        RowProducts.SquaredDistances(generated, real.Centres, runner, (_, distances) =>
         {
             for (var i = 0; i < distances.Length; i++)
             {

@@ -27,7 +27,14 @@ internal sealed class SampleBins
     /// </param>
     /// <param name="starts">Number of k-means runs. The best result is used.</param>
     /// <exception cref="ArgumentOutOfRangeException">There are fewer training samples than bins.</exception>
-    public SampleBins(FeatureRows training, int bins, ulong seed, bool whitening = true, int starts = 10)
+    public SampleBins(
+        FeatureRows training,
+        int bins,
+        ulong seed,
+        bool whitening = true,
+        int starts = 10,
+        BatchRunner? runner = null
+    )
     {
         (_offsets, _scales) = (new float[training.Length], Enumerable.Repeat(1f, training.Length).ToArray());
         for (var i = 0; i < training.Length && whitening; i++)
@@ -35,13 +42,21 @@ internal sealed class SampleBins
             (_offsets[i], _scales[i]) = MeanAndScale(training, i);
         }
 
-        var clusters = KMeans.Fit(Whiten(training), bins, starts, MaxIterations, seed);
+        var clusters = KMeans.Fit(Whiten(training), bins, starts, MaxIterations, seed, runner);
         var bySize = Enumerable
             .Range(0, bins)
             .OrderByDescending(bin => clusters.Assignment.Count(assigned => assigned == bin))
             .ToArray();
         _centres = clusters.Centres.Select(bySize);
         TrainingCounts = Count(Assign(training));
+    }
+
+    /// <summary>Restores bins from the result of <see cref="ToArray"/>.</summary>
+    public SampleBins(float[] values, int dimensions, int bins)
+    {
+        (_offsets, _scales) = (values[..dimensions], values[dimensions..(2 * dimensions)]);
+        _centres = new FeatureRows(values.AsMemory(2 * dimensions, bins * dimensions), dimensions);
+        TrainingCounts = [.. values[^bins..].Select(count => (int)count)];
     }
 
     /// <summary>Number of used dimensions.</summary>
@@ -69,6 +84,9 @@ internal sealed class SampleBins
             destination[i] = vector[dimensions[i]];
         }
     }
+
+    /// <returns>(2 + bins) * dimensions + bins values.</returns>
+    public float[] ToArray() => [.. _offsets, .. _scales, .. _centres.Values.Span, .. TrainingCounts];
 
     /// <summary>Returns the bin of each sample.</summary>
     public int[] Assign(FeatureRows samples) => KMeans.Assign(Whiten(samples), _centres).Nearest;

@@ -95,13 +95,18 @@ internal sealed class ClassConditionalTask : GanTask
     public override Tensor? ConditionImage(int condition) =>
         _dataset is ImagePairs pairs ? PairedTask.ConditionImage(pairs, condition, Device) : null;
 
-    public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents)
+    public override Tensor Generate(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor? input = null
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var one = new HostTensor<float>([1, .. _dataset.ConditionShape]);
         _dataset.CopyCondition(condition, one.Values);
-        var conditions = LatentRows.Repeat(Device.Upload(one), latents.shape[0]);
+        var conditions = LatentRows.Repeat(input ?? Device.Upload(one), latents.shape[0]);
         var generator = _networks.Generator;
         var parameters = state.Single(tensors => tensors.Layout == generator.Parameters);
         var statistics = state.SingleOrDefault(tensors => tensors.Layout == generator.Statistics);

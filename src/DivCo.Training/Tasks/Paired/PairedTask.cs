@@ -74,7 +74,12 @@ internal sealed class PairedTask : GanTask
         return image[0].contiguous().MoveToOuterDisposeScope();
     }
 
-    public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents)
+    public override Tensor Generate(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor? input = null
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
@@ -82,11 +87,16 @@ internal sealed class PairedTask : GanTask
         return _networks
             .Generator.Forward(
                 parameters.Constants,
-                Input(_pairs, condition, Device).repeat(latents.shape[0], 1, 1, 1),
+                (input ?? Input(_pairs, condition, Device)).repeat(latents.shape[0], 1, 1, 1),
                 latents
             )
             .MoveToOuterDisposeScope();
     }
+
+    public override int? SizeMultiple => _config.Model.ImageSize;
+
+    public override Tensor? EncodeStyle(int condition, Tensor image) =>
+        _networks.Encoder?.Forward(_networks.EncoderParameters!.Constants, image).Mean;
 
     public override void Dispose()
     {

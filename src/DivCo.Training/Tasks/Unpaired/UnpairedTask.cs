@@ -132,17 +132,36 @@ internal sealed class UnpairedTask : GanTask
         return Device.Upload(image);
     }
 
-    public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents)
+    public override Tensor Generate(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor? input = null
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var to = condition < _dataset.CountA ? Domain.B : Domain.A;
         var encoder = state.Single(tensors => tensors.Layout == _networks.ContentEncoderParameters.Layout).Constants;
         var generator = state.Single(tensors => tensors.Layout == _networks.GeneratorParameters.Layout).Constants;
         return Translation
-            .Generate(to, encoder, generator, ConditionImage(condition).unsqueeze(0), noise: null, latents)
+            .Generate(
+                TargetOf(condition),
+                encoder,
+                generator,
+                input ?? ConditionImage(condition).unsqueeze(0),
+                noise: null,
+                latents
+            )
             .MoveToOuterDisposeScope();
     }
+
+    /// <summary>A content is a quarter as large as its image, and needs at least two pixels in each direction.</summary>
+    public override int? SizeMultiple => 8;
+
+    public override Tensor? EncodeStyle(int condition, Tensor image) =>
+        _networks.AttributeEncoderParameters is { } encoder
+            ? AttributeEncoder.Forward(encoder.Constants, TargetOf(condition), image).Mean
+            : null;
 
     public override void Dispose()
     {
@@ -152,6 +171,8 @@ internal sealed class UnpairedTask : GanTask
         _terms.Dispose();
         _networks.Dispose();
     }
+
+    private Domain TargetOf(int condition) => condition < _dataset.CountA ? Domain.B : Domain.A;
 
     private DiscriminatorLoss EncodedLoss(Domain domain, string loss) =>
         new(

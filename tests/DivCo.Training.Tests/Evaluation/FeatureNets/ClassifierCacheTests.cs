@@ -68,7 +68,7 @@ public sealed class ClassifierCacheTests
                 seed: 1,
                 Samples,
                 abort,
-                new ClassifierProgress(kept, tell)
+                new ClassifierProgress(new FeatureCache(kept), "unfinished", tell)
             );
             var values = new float[parameters.Layout.Length];
             parameters.Read(0, values);

@@ -135,7 +135,7 @@ public sealed class KnownAnswersTests : IDisposable
             test,
             _nets,
             ComputeDevice.Cpu,
-            TestContext.Current.CancellationToken
+            new BatchRunner(1, TestContext.Current.CancellationToken)
         );
         using var replica = new TrainingReplica(config, training, ComputeDevice.Cpu);
         using var state = new StateCopy(replica.State);
@@ -163,11 +163,7 @@ public sealed class KnownAnswersTests : IDisposable
 
         Dictionary<string, double> Judge(Imitation imitation)
         {
-            var judged = evaluator.EvaluateImitation(
-                model,
-                Imitations.For(imitation, training, test),
-                TestContext.Current.CancellationToken
-            );
+            var judged = evaluator.EvaluateImitation(model, Imitations.For(imitation, training, test));
             var samples = new float[conditions.Count * FixedSamples.PerCondition * training.ImageLength];
             var copy = Imitations.For(imitation, training, training);
             for (var i = 0; i < conditions.Count * FixedSamples.PerCondition; i++)

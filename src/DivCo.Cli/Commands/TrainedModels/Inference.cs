@@ -1,0 +1,102 @@
+using System.CommandLine;
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Commands;
+using DivCo.Cluster.Options;
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Export;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>A checkpoint whose generator a command runs, with the device and the threads for that.</summary>
+internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Device, BatchRunner Runner)
+{
+    /// <summary>With a GPU, a few threads prepare and write images while it computes.</summary>
+    private const int GpuThreads = 8;
+
+    private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(3);
+
+    /// <summary>Opens the device and the checkpoint that a command names, and calls <paramref name="use"/>.</summary>
+    public static async Task<ExitCode> RunAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        Action<Inference> use,
+        CancellationToken cancel
+    )
+    {
+        var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
+        if (choice.Gpus.Count > 1)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--devices {choice}: this command uses one GPU; name one, such as cuda:{choice.Gpus[0]}"
+            );
+        }
+
+        var first = (await LocalMachine.ResolveDevicesAsync(choice, terminal, cancel)).Take(1);
+        var device = Cluster.Trials.LocalDevices.PlaceOf(DeviceSlot.FindOnThisMachine(first).Devices[0]);
+        var cores = choice.IsDefinite && !choice.NeedsGpus ? choice.Threads : Environment.ProcessorCount;
+        var threads = device == ComputeDevice.Cpu ? cores : Math.Min(cores, GpuThreads);
+        var runner = new BatchRunner(threads, cancel) { Progress = CreateProgress(terminal) };
+        try
+        {
+            return await OfflineCheckpoint.UseAsync(arguments, terminal, TestAndUse, cancel);
+        }
+        catch (Exception e) when (e is ExternalException or TrainingConfigException && device != ComputeDevice.Cpu)
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                e.Message.Split('\n')[0],
+                "to compute without the GPU, use --devices cpu"
+            );
+        }
+
+        void TestAndUse(OfflineCheckpoint checkpoint)
+        {
+            // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network. Only the generator is compiled.
+            if (
+                checkpoint.Config.Model.Generator is { } file
+                && NetworkTest.RunAsync(file, cancel).GetAwaiter().GetResult() is ({ } error, _)
+            )
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    [.. error.Split('\n').Select(line => $"the generator {file} can't be used: {line}")]
+                );
+            }
+
+            use(new Inference(checkpoint.LocateImages(arguments.GetValue(Arguments.Dataset)), device, runner));
+        }
+    }
+
+    /// <summary>Returns a runner with as many threads as fit into half of the device's memory.</summary>
+    /// <param name="pixels">Number of pixels that a thread generates at once.</param>
+    /// <inheritdoc cref="BatchRunner.CheckMemory"/>
+    public BatchRunner FitIntoMemory(long pixels, string work, string advice = "use a device with more memory")
+    {
+        var memory =
+            Device == ComputeDevice.Cpu ? BatchRunner.HostMemory : GpuDriver.Read().Gpus.Min(gpu => gpu.MemoryBytes);
+        var weights = Checkpoint.Snapshot.AveragedWeights.Sum(tensor => (long)tensor.Values.Length * sizeof(float));
+        var batch = pixels * ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
+        BatchRunner.CheckMemory(weights + batch, memory, work, advice);
+        return Runner with { Threads = (int)Math.Clamp((memory - weights) / 2 / batch, 1, Runner.Threads) };
+    }
+
+    private static Action<string, double> CreateProgress(Terminal terminal)
+    {
+        var (clock, last) = (Stopwatch.StartNew(), "");
+        return (activity, share) =>
+        {
+            if (clock.Elapsed >= _progressInterval && $"{activity}: {(int)(share * 100)} %" is var line && line != last)
+            {
+                terminal.WriteRemark(last = line);
+                clock.Restart();
+            }
+        };
+    }
+}

@@ -1,0 +1,131 @@
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Export;
+
+/// <summary>An image that a user wants a trained model to translate.</summary>
+/// <param name="Name">Path of its result below the output folder, without the extension.</param>
+/// <param name="Size">Width and height in the file's header. Null if the file isn't a usable image.</param>
+public sealed record InputImage(string Path, string Name, (int Width, int Height)? Size);
+
+/// <summary>The files that a user wants a trained model to translate. Only their headers are read in advance.</summary>
+/// <param name="LeftOut">The other files and folders, each with the reason.</param>
+public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList<string> LeftOut)
+{
+    /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
+    /// <exception cref="DatasetException">A path doesn't exist, or two results would have the same name.</exception>
+    public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner)
+    {
+        List<(string Path, string Name)> files = [];
+        List<string> leftOut = [];
+        foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct())
+        {
+            if (!Directory.Exists(path))
+            {
+                files.Add(
+                    File.Exists(path)
+                        ? (path, Path.GetFileName(path))
+                        : throw new DatasetException($"there is no file or folder {path}")
+                );
+                continue;
+            }
+
+            var root = paths.Count > 1 ? Path.GetFullPath("..", path) : path;
+            foreach (var folder in new FolderTree(path).WithSubfolders())
+            {
+                files.AddRange(folder.Images.Select(file => (file, Path.GetRelativePath(root, file))));
+                leftOut.AddRange(folder.Files.Except(folder.Images).Select(file => $"{file} is not an image"));
+                leftOut.AddRange(
+                    folder.SystemFolders.Select(system => $"{system.Path} is hidden or belongs to the system")
+                );
+                leftOut.AddRange(folder.Fault is null ? [] : [$"{folder.Path} {folder.Fault}"]);
+            }
+        }
+
+        // A result keeps its input's extension if it needs it to be unique: a.jpg and a.png give a.jpg.png and a.png.png.
+        var uses = files
+            .Select(file => Path.ChangeExtension(file.Name, null))
+            .Append(ImageWriter.Grid)
+            .CountBy(name => name)
+            .ToDictionary();
+        List<InputImage> images = [.. runner.Run("listing images", files.Count, number =>
+            {
+                var (path, name) = files[(int)number];
+                var stem = Path.ChangeExtension(name, null);
+                return new InputImage(path, uses[stem] > 1 ? name : stem, ReadSize(path));
+            })];
+        return
+            images.GroupBy(image => image.Name).FirstOrDefault(same => same.Count() > 1)?.ToList()
+                is [var one, var other, ..]
+            ? throw new DatasetException(
+                $"the results of {one.Path} and {other.Path} would have the same name; translate them separately"
+            )
+            : new InputImages(images, leftOut);
+    }
+
+    /// <summary>Returns a data set without images, for a model that only translates given ones. With two domains, its first condition is of A, and its last of B.</summary>
+    public static Dataset CreatePlaceholder(TrainingConfig config) =>
+        config.Task == Rules.Tasks.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
+
+    /// <summary>Decodes an image, in grey or colour like the model's.</summary>
+    /// <param name="isScaled">True to crop or squeeze it to the model's size, as in training.</param>
+    /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>
+    internal static Pixels Read(string path, TrainingConfig config, bool isScaled)
+    {
+        var image = ImageDecoder.Decode(ImageScan.ReadBytes(path)).WithChannels(config.Model.Channels);
+        return isScaled ? Scale(image, config.Model.ImageSize, config.Dataset.Crop ?? true) : image;
+    }
+
+    internal static Pixels Scale(Pixels image, int size, bool crop) =>
+        new(size, size, image.Channels, BicubicResize.ToSquare(crop ? image.MiddleSquare() : image, size));
+
+    private static (int Width, int Height)? ReadSize(string path) =>
+        ImageScan.HasContent(path)
+        && ImageDecoder.SizeOf(path) is var (width, height)
+        && (long)width * height <= ImageLimits.MaxPixels
+            ? (width, height)
+            : null;
+
+    private sealed class NoPairs(ModelConfig model) : ImagePairs
+    {
+        public override string Name => "input";
+
+        public override int Count => 2;
+
+        public override int Channels => model.Channels;
+
+        public override int InputChannels => model.Channels;
+
+        public override int ImageSize => model.ImageSize;
+
+        public override string Sha256 => "";
+
+        private protected override void Copy(
+            int index,
+            Augmentation augmentation,
+            Span<float> input,
+            Span<float> target
+        ) { }
+    }
+
+    private sealed class NoDomains(ModelConfig model) : ImageDomains
+    {
+        public override string Name => "input";
+
+        public override int CountA => 2;
+
+        public override int CountB => 2;
+
+        public override IReadOnlyList<string> DomainNames => ["A", "B"];
+
+        public override int Channels => model.Channels;
+
+        public override int ImageSize => model.ImageSize;
+
+        public override string Sha256 => "";
+
+        private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) { }
+    }
+}

@@ -1,0 +1,83 @@
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Export;
+using DivCo.Training.Rules;
+using DivCo.Training.Tasks;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Tests;
+
+/// <summary>A checkpoint with random weights, which takes no server and no training to make.</summary>
+internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
+{
+    public ModelSpec Model { get; init; } = new() { Width = 2 };
+
+    public string[] Classes { get; init; } = ["disc", "square", "diamond", "ring"];
+
+    public int Step { get; init; } = 2;
+
+    public Dictionary<string, double> Metrics { get; init; } = [];
+
+    /// <summary>Content of the file of the user's own generator. The checkpoint then has no weights. Null for the built-in one.</summary>
+    public byte[]? Generator { get; init; }
+
+    /// <summary>Writes the checkpoint into a folder, and returns its path.</summary>
+    public string Write(string folder)
+    {
+        var (hasClasses, model) = (Task == "class_conditional", Model.Clone());
+        Dictionary<string, ReadOnlyMemory<byte>> networks = [];
+        if (Generator is not null)
+        {
+            model.Generator = Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData(Generator));
+            networks[CheckpointFolder.NetworkFile(model.Generator)] = Generator;
+        }
+
+        var dataset = hasClasses
+            ? new DatasetSpec { Name = "modes" }
+            : new DatasetSpec { Name = "image-folder", Path = "gone" };
+        var spec = new SweepSpec
+        {
+            Name = "x",
+            Trial = new TrialSpec
+            {
+                Task = Task,
+                Model = model,
+                Dataset = dataset,
+            },
+        };
+        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(spec), []);
+        var facts = new CheckpointFacts("x/0", TrialHash.Of(trial), Epoch: 1, "cpu", Metrics, TrialFile.Write(trial))
+        {
+            ClassNames = hasClasses ? Classes : null,
+            Networks = networks,
+        };
+        var weights = Generator is null ? DrawWeights(TrainingConfig.Parse(trial, name => name)) : [];
+        return new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts).Path;
+    }
+
+    /// <summary>Draws larger weights than a training starts with, so that the inputs and the latents visibly change the images.</summary>
+    private List<TensorRecord> DrawWeights(TrainingConfig config)
+    {
+        var dataset =
+            Task == "class_conditional"
+                ? LabelledImages.WithoutImages(Classes, config.Model.Channels, config.Model.ImageSize)
+                : InputImages.CreatePlaceholder(config);
+        using var task = TaskCatalog.Create(config with { BatchSize = 1, DataShards = 1 }, dataset, ComputeDevice.Cpu);
+        var random = new Random(Step);
+        return
+        [
+            .. from tensors in task.State
+            from tensor in tensors.Layout.Tensors
+            let least = tensor.Shape.Length == 1 ? 0.1f : -0.4f
+            select new TensorRecord(
+                tensor.Name,
+                tensor.Shape,
+                Enumerable.Range(0, tensor.Length).Select(_ => least + (0.8f * random.NextSingle())).ToArray()
+            ),
+        ];
+    }
+}
