@@ -208,8 +208,12 @@ public sealed class StepGraphTests : NullGpuTest
 
         public override void Release(int shard) { }
 
-        public override Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents) =>
-            throw new NotSupportedException();
+        public override Tensor Generate(
+            IReadOnlyList<FlatTensors> state,
+            int condition,
+            Tensor latents,
+            Tensor? input = null
+        ) => throw new NotSupportedException();
 
         public override void Dispose()
         {
