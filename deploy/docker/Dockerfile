@@ -4,7 +4,7 @@
 #   docker build -f deploy/docker/Dockerfile -t divco-cluster:0.3.1 .
 #   docker build -f deploy/docker/Dockerfile -t divco-cluster:0.3.1-cuda --build-arg TORCH_BACKEND=cuda .
 #
-# It has the program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
+# It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
 ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble
 
