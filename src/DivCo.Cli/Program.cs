@@ -3,13 +3,14 @@ using DivCo.Cli;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Training.Torch;
 
-// Commands that compute need the settings of the memory allocator, and their servers inherit them. Look at the words instead of parsing them twice:
-// a needless restart does no harm.
-if (Array.Exists(args, word => word is "run" or "serve" or "verify" or "plan" or "generate" or "evaluate"))
+// Commands that compute need variables that only take effect at a start. Look at the words instead of parsing them twice: a needless restart does no
+// harm.
+string[] computing = ["run", "serve", "verify", "validate", "plan", "generate", "evaluate", "export", "--here"];
+if (args.Intersect(computing).Any())
 {
-    AllocatorSettings.RestartIfMissing();
+    RestartIfNeeded();
 }
 
 var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
@@ -34,3 +35,6 @@ using var hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, Cancel);
 
 using var trace = CommandTrace.Start();
 return (int)await CommandTree.RunAsync(parsed, terminal, cancel.Token);
+
+// A function of its own, so that other commands don't load the training's code.
+static void RestartIfNeeded() => TorchRuntime.RestartIfNeeded();

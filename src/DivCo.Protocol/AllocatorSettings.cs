@@ -1,6 +1,3 @@
-using System.Runtime.InteropServices;
-using System.Text;
-
 namespace DivCo.Protocol;
 
 /// <summary>
@@ -10,43 +7,17 @@ namespace DivCo.Protocol;
 /// <remarks>
 /// <c>malloc.env</c> defines the settings. glibc reads them only when a process starts, so they must already be in the process's environment. A
 /// variable that the user has set keeps its value. Other allocators, such as a preloaded jemalloc, ignore these variables.
+/// Each thread gets its own arena, so that devices don't wait for one lock. An arena consists of heaps of 64 MiB, and malloc keeps an empty heap only
+/// if <c>MALLOC_TOP_PAD_</c> is that large. Larger blocks fit into no heap, and go back to the kernel when they are freed.
 /// </remarks>
 public static class AllocatorSettings
 {
-    // Environment variable with the id of the process that restarted itself. It prevents a second restart. Otherwise, programs
-    // with file capabilities would restart forever, because the dynamic loader removes the settings from their environment.
-    private const string Restarted = "DIVCO_RESTARTED";
-
     /// <summary>The environment variables and their values.</summary>
     public static IReadOnlyDictionary<string, string> Variables { get; } = Read();
 
-    /// <summary>True if this process started with a value for each variable, ours or the user's.</summary>
-    public static bool AreSet => Variables.Keys.All(name => Environment.GetEnvironmentVariable(name) is not null);
-
-    /// <summary>
-    /// Restarts this program with the missing variables, in the same process. Call it first in <c>Main</c>, because it ends all threads and
-    /// loses their work. Returns if nothing is missing, or if the program can't be restarted.
-    /// </summary>
-    public static void RestartIfMissing()
-    {
-        var process = $"{Environment.ProcessId}";
-        if (AreSet || Environment.GetEnvironmentVariable(Restarted) == process)
-        {
-            return;
-        }
-
-        foreach (var (name, value) in Variables)
-        {
-            _ = SetEnvironmentVariable(name, value, overwrite: 0);
-        }
-
-        _ = SetEnvironmentVariable(Restarted, process, overwrite: 1);
-        var arguments = Encoding.UTF8.GetString(File.ReadAllBytes("/proc/self/cmdline")).Split('\0')[..^1];
-        _ = Execute(Environment.ProcessPath!, [.. arguments.Select(Marshal.StringToCoTaskMemUTF8), 0]);
-        Console.Error.WriteLine(
-            $"{Environment.ProcessPath} can't restart itself ({Marshal.GetLastPInvokeErrorMessage()}), so training is slower; to avoid this, start it with {string.Join(' ', Variables.Select(one => $"{one.Key}={one.Value}"))}"
-        );
-    }
+    /// <summary>Returns the variables that this process started without.</summary>
+    public static Dictionary<string, string> FindMissing() =>
+        Variables.Where(variable => Environment.GetEnvironmentVariable(variable.Key) is null).ToDictionary();
 
     private static Dictionary<string, string> Read()
     {
@@ -56,17 +27,4 @@ public static class AllocatorSettings
             .Select(line => line.Split('='))
             .ToDictionary(line => line[0], line => line[1]);
     }
-
-    // Environment.SetEnvironmentVariable doesn't change the environment that execv passes on.
-    [DllImport("libc", EntryPoint = "setenv")]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int SetEnvironmentVariable(
-        [MarshalAs(UnmanagedType.LPUTF8Str)] string name,
-        [MarshalAs(UnmanagedType.LPUTF8Str)] string value,
-        int overwrite
-    );
-
-    [DllImport("libc", EntryPoint = "execv", SetLastError = true)]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int Execute([MarshalAs(UnmanagedType.LPUTF8Str)] string path, nint[] arguments);
 }

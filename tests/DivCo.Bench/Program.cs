@@ -6,7 +6,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Protocol;
+using DivCo.Training.Torch;
 
 namespace DivCo.Bench;
 
@@ -17,7 +17,7 @@ internal static class Program
 {
     public static async Task<int> Main(string[] args)
     {
-        AllocatorSettings.RestartIfMissing();
+        TorchRuntime.RestartIfNeeded();
 
         using var cancel = new CancellationTokenSource();
         var parent = GetParent();

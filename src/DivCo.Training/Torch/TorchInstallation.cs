@@ -62,6 +62,12 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     public bool IsUnverified =>
         Number(Version) is var number && (number.Major, number.Minor) != (_builtFor.Major, _builtFor.Minor);
 
+    /// <summary>
+    /// The C++ library that conda installs with libtorch. Null for other installations. It must be preloaded, because .NET would load the system's
+    /// library first, which may be too old.
+    /// </summary>
+    internal string? CppLibrary => Directory.EnumerateFiles(Folder, "libstdc++.so.6").FirstOrDefault();
+
     /// <param name="named">The value of <see cref="Variable"/>. Null or empty if it isn't set.</param>
     /// <param name="own">The folder in which the DivCo installation would have its own libtorch. The folder doesn't have to exist.</param>
     internal static TorchInstallation Find(string? named, string own)
@@ -268,13 +274,24 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
 
     private static TorchInstallation Describe(string folder, bool isOwn)
     {
+        // conda's torch/lib has links to the environment's lib. The libraries find their dependencies only from there.
+        if (
+            File.ResolveLinkTarget(Path.Combine(folder, Main), returnFinalTarget: false)
+                is FileInfo { DirectoryName: { } above }
+            && Path.GetFullPath(folder).StartsWith($"{above}/", StringComparison.Ordinal)
+        )
+        {
+            folder = above;
+        }
+
         // A PyTorch wheel has version.py in the folder above lib. A libtorch archive has build-version in that folder. The DivCo installation has
         // build-version next to the libraries.
         var text = ((string[])["build-version", "../build-version", "../version.py"])
             .Select(name => Path.Combine(folder, name))
             .Where(File.Exists)
             .Select(File.ReadAllText)
-            .FirstOrDefault();
+            .FirstOrDefault()
+            ?? FindCondaVersion(folder);
         var (version, cuda) = text is null ? ("unknown", null) : Parse(text);
         var hasCuda = File.Exists(Path.Combine(folder, "libtorch_cuda.so"));
         var found = new TorchInstallation(
@@ -291,6 +308,17 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             : throw new TorchUnusableException(
                 $"can't use {found}: this build needs 2.10 ({Advice}); you can install it in a separate environment and set {Variable} to its folder"
             );
+    }
+
+    /// <summary>
+    /// Returns the version and the build of conda's package, such as 2.10.0+cpu_mkl_h7058990_103. Builds of one version can compute different bits.
+    /// Null if the folder isn't the lib of a conda environment.
+    /// </summary>
+    private static string? FindCondaVersion(string folder)
+    {
+        var records = new DirectoryInfo(Path.Combine(folder, "../conda-meta"));
+        var record = records.Exists ? records.EnumerateFiles("libtorch-*.json").FirstOrDefault() : null;
+        return Path.GetFileNameWithoutExtension(record?.Name)?["libtorch-".Length..].Replace('-', '+');
     }
 
     /// <summary>Returns the versions of libtorch and CUDA from the text of a build-version or version.py file.</summary>
@@ -361,7 +389,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             .FirstOrDefault(line => line.Contains(": ", StringComparison.Ordinal))
         ?? text;
 
-    [GeneratedRegex(@"[0-9]+\.[0-9]+(\.[0-9]+)?[0-9A-Za-z.+]*")]
+    [GeneratedRegex(@"[0-9]+\.[0-9]+(\.[0-9]+)?[0-9A-Za-z.+_]*")]
     private static partial Regex VersionPattern();
 
     [GeneratedRegex(
@@ -370,7 +398,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     )]
     private static partial Regex CudaPattern();
 
-    [GeneratedRegex(@"\+cu([0-9]{2})([0-9])\b")]
+    [GeneratedRegex(@"\+cu(?:da)?([0-9]{2})([0-9])(?![0-9])")]
     private static partial Regex LocalCudaPattern();
 
     [GeneratedRegex(@"\Alib(?<name>[A-Za-z][A-Za-z-]*?)(-[0-9a-f]{8})?\.so(\.(?<major>[0-9]+)[0-9.]*)?\z")]

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
+using DivCo.Protocol;
 using TorchSharp;
 
 namespace DivCo.Training.Torch;
@@ -10,7 +11,6 @@ namespace DivCo.Training.Torch;
 /// </summary>
 public static partial class TorchRuntime
 {
-    // Set these with libc's setenv: native code doesn't see the changes that Environment.SetEnvironmentVariable makes.
     private static readonly (string Name, string Value)[] _avx2 =
     [
         ("MKL_CBWR", "AVX2"),
@@ -45,6 +45,32 @@ public static partial class TorchRuntime
     /// and of libc's mathematical functions. Devices with the same hardware class get exactly the same results.
     /// </summary>
     public static string HardwareClass => Loaded.Value;
+
+    /// <summary>
+    /// Restarts this program if it started without the allocator's settings, or without the C++ library that its libtorch needs. Call it first in
+    /// <c>Main</c>. Child processes inherit both.
+    /// </summary>
+    public static void RestartIfNeeded()
+    {
+        const string Preload = "LD_PRELOAD";
+        var (missing, preloaded) = (AllocatorSettings.FindMissing(), Environment.GetEnvironmentVariable(Preload) ?? "");
+        try
+        {
+            if (
+                TorchInstallation.Current.CppLibrary is { } library
+                && !preloaded.Contains(library, StringComparison.Ordinal)
+            )
+            {
+                missing[Preload] = $"{preloaded}:{library}".TrimStart(':');
+            }
+        }
+        catch (TorchUnusableException)
+        {
+            // The command may not need libtorch. If it does, it reports this error.
+        }
+
+        NativeEnvironment.RestartWith(missing);
+    }
 
     /// <summary>Loads libtorch. Must be called before anything else in the process uses libtorch. Further calls do nothing.</summary>
     /// <exception cref="InvalidOperationException">libtorch was already loaded, without these settings.</exception>
@@ -100,7 +126,7 @@ public static partial class TorchRuntime
         );
         foreach (var (name, value) in (usesAvx512 ? _avx512 : _avx2).Concat(_common))
         {
-            _ = SetEnvironmentVariable(name, value, overwrite: 1);
+            NativeEnvironment.Set(name, value);
         }
 
         if (Environment.GetEnvironmentVariable("MALLOC_TRIM_THRESHOLD_") is null)
@@ -195,9 +221,6 @@ public static partial class TorchRuntime
 
     private static unsafe byte* ProfilingMode() =>
         (byte*)((delegate* unmanaged<nint>)LibTorch.Symbol("_ZN5torch3jit16getProfilingModeEv"))();
-
-    [LibraryImport("libc", EntryPoint = "setenv", StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int SetEnvironmentVariable(string name, string value, int overwrite);
 
     [LibraryImport("libc", EntryPoint = "mallopt")]
     private static partial int SetAllocator(int parameter, int value);

@@ -37,6 +37,49 @@ public sealed class TorchInstallationTests : IDisposable
         );
     }
 
+    /// <summary>Python finds the folder with the links, and a user may name the environment.</summary>
+    [Theory]
+    [InlineData("", "cuda129_mkl_hd6d2a1f_303", "12.9")]
+    [InlineData("lib/python3.13/site-packages/torch", "cuda130_mkl_hd6d2a1f_303", "13.0")]
+    public void The_libtorch_of_conda_is_taken_from_its_environment(string named, string build, string cuda)
+    {
+        var links = Directory.CreateDirectory(Path.Combine(_folder, "lib/python3.13/site-packages/torch/lib")).FullName;
+        Directory.CreateDirectory(Path.Combine(_folder, "conda-meta"));
+        string[] files =
+        [
+            "lib/libtorch_cpu.so",
+            "lib/libtorch_cuda.so",
+            "lib/libstdc++.so.6",
+            $"conda-meta/libtorch-2.10.0-{build}.json",
+        ];
+        Array.ForEach(files, file => File.WriteAllText(Path.Combine(_folder, file), ""));
+        File.CreateSymbolicLink(Path.Combine(links, "libtorch_cpu.so"), "../../../../libtorch_cpu.so");
+
+        var found = TorchInstallation.Find(Path.Combine(_folder, named), "");
+        Assert.Equal(
+            (
+                Path.Combine(_folder, "lib"),
+                $"2.10.0+{build}",
+                Version.Parse(cuda),
+                Path.Combine(_folder, "lib/libstdc++.so.6")
+            ),
+            (found.Folder, found.Version, found.Cuda, found.CppLibrary)
+        );
+    }
+
+    /// <summary>Some installers link each file of a wheel to their cache. NVIDIA's libraries are then only next to the links.</summary>
+    [Fact]
+    public void Links_to_a_cache_are_not_followed()
+    {
+        var (cache, links) = (
+            Lay(Path.Combine(_folder, "cache"), "2.10.0", cuda: false),
+            Path.Combine(_folder, "torch")
+        );
+        Directory.CreateDirectory(links);
+        File.CreateSymbolicLink(Path.Combine(links, "libtorch_cpu.so"), Path.Combine(cache, "libtorch_cpu.so"));
+        Assert.Equal(links, TorchInstallation.Find(links, "").Folder);
+    }
+
     [Fact]
     public void Without_the_variable_the_installation_s_own_is_taken()
     {
