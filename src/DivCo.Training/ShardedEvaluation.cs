@@ -114,7 +114,7 @@ internal sealed class ShardedEvaluation(
         catch (Exception e) when (e is not OperationCanceledException)
 #pragma warning restore CA1031
         {
-            (own[0], _failure) = (1, e.Message);
+            (own[0], _failure) = (1, TorchError.Describe(e));
         }
 
         Take(calls, own);

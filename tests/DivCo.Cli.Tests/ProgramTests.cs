@@ -44,6 +44,21 @@ public sealed class ProgramTests : IDisposable
     }
 
     [Fact]
+    public async Task The_report_on_this_machine_fails_if_libtorch_cannot_be_loaded()
+    {
+        File.WriteAllText(Path.Combine(_folder, "libtorch_cpu.so"), "no library");
+        var report = await RunAsync(
+            AppContext.BaseDirectory,
+            new() { ["DIVCO_LIBTORCH"] = _folder },
+            "devices",
+            "--here"
+        );
+        Assert.Equal(1, report.Code);
+        Assert.Mentions(report.Error, _folder, "libtorch_cpu.so");
+        Assert.DoesNotContain("--devices all", report.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_missing_data_set_is_reported_before_a_server_starts()
     {
         File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);

@@ -70,7 +70,7 @@ internal sealed class Invocation(Terminal terminal)
             is IOException
                 or InvalidDataException
                 or UnauthorizedAccessException
-                or System.ComponentModel.Win32Exception
+                or System.Runtime.InteropServices.ExternalException
                 or InsufficientMemoryException
                 or TimeoutException
                 or CheckpointException
@@ -83,7 +83,7 @@ internal sealed class Invocation(Terminal terminal)
 
     /// <summary>Writes each line of an exception's message as an error.</summary>
     public static void WriteErrors(Exception failure, Terminal terminal) =>
-        Array.ForEach(failure.Message.Split('\n'), terminal.WriteError);
+        Array.ForEach(TorchError.Describe(failure).Split('\n'), terminal.WriteError);
 }
 
 internal static class CommandExtensions

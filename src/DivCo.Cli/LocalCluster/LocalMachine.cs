@@ -4,6 +4,7 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -36,11 +37,27 @@ internal static class LocalMachine
 
         if ((error ?? unused) is { } reason)
         {
-            terminal.WriteInfo($"training on CPU threads instead of GPUs: {reason}");
+            terminal.WriteInfo($"using the CPU instead of GPUs: {reason}");
         }
 
         var gpus = devices.Select(device => device.Gpu?.Number).OfType<int>().ToList();
         return gpus.Count > 0 ? DeviceChoice.Cuda(gpus) : choice.Resolve(0, Environment.ProcessorCount);
+    }
+
+    /// <summary>Returns the first device of a choice, for a command that computes by itself. With <c>all</c>, that's a GPU if there is one.</summary>
+    /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used.</exception>
+    /// <exception cref="TorchUnusableException">libtorch can't be loaded, or can't use the GPU.</exception>
+    public static async Task<ComputeDevice> OpenDeviceAsync(
+        DeviceChoice choice,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var first = (await ResolveDevicesAsync(choice, terminal, cancel)).Take(1);
+        return await Computation.RunAsync(
+            () => DeviceSlot.FindOnThisMachine(first).Devices[0].Gpu?.Open() ?? ComputeDevice.Cpu,
+            cancel
+        );
     }
 
     public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel) =>

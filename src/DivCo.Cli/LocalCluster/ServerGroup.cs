@@ -120,7 +120,9 @@ internal sealed class ServerGroup : IAsyncDisposable
 
                 Interlocked.Increment(ref _crashes);
                 server = server with { KillPoint = null };
-                _log($"{ended.Message.Split('\n')[0]}; restarting it");
+                var lines = ended.Message.Split('\n');
+                var causes = lines.Where(line => line.TrimStart().StartsWith("divco: ", StringComparison.Ordinal));
+                _log(string.Join('\n', [$"{lines[0]}; restarting it", .. causes.TakeLast(1)]));
             }
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested) { }

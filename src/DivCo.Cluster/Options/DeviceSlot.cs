@@ -17,6 +17,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
 
     /// <summary>
     /// Finds the devices of this machine that the user chose with --devices. Queries GPUs and libtorch only if the choice depends on them.
+    /// If the choice lists GPUs, all others are hidden from this process.
     /// </summary>
     public static FoundDevices FindOnThisMachine(DeviceChoice choice)
     {
@@ -28,7 +29,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
         try
         {
             var libtorch = TorchInstallation.Current;
-            var driver = GpuDriver.Read();
+            var driver = GpuDriver.Start(choice.Gpus);
             return Resolve(choice, driver, libtorch.Cuda, $"{libtorch}", Environment.ProcessorCount);
         }
         catch (TorchUnusableException e)
@@ -59,12 +60,14 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
             return FoundDevices.None($"{unusable}. To train without GPUs, use --devices cpu");
         }
 
-        var meant = choice.Resolve(unusable is null ? driver.Gpus.Count : 0, cores);
-        var absent = meant.Gpus.Where(number => number >= driver.Gpus.Count).Distinct().ToList();
+        var gpus = driver.Gpus.ToDictionary(gpu => gpu.Number);
+        var meant = unusable is null && !choice.IsDefinite ? DeviceChoice.Cuda(gpus.Keys) : choice.Resolve(0, cores);
+        var absent = meant.Gpus.Except(gpus.Keys).ToList();
         if (absent.Count > 0)
         {
-            var seen = string.Join(", ", driver.Gpus);
-            return FoundDevices.None($"there is no cuda:{string.Join(", cuda:", absent)}; this process sees {seen}");
+            return FoundDevices.None(
+                $"there is no cuda:{string.Join(", cuda:", absent)}; 'divco devices --here' lists the GPUs"
+            );
         }
 
         if (meant.Gpus.Count == 0)
@@ -75,7 +78,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
         List<DeviceSlot> slots =
         [
             .. meant.Gpus.Select(
-                (number, index) => Slot(driver.Gpus[number], meant.Gpus.Take(index).Count(before => before == number))
+                (number, index) => Slot(gpus[number], meant.Gpus.Take(index).Count(before => before == number))
             ),
         ];
         return new(slots);

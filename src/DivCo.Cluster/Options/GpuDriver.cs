@@ -1,9 +1,11 @@
 using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Options;
 
 /// <summary>A GPU as this process sees it.</summary>
-/// <param name="Number">CUDA's number of the GPU, which PyTorch uses too. The number depends on CUDA_VISIBLE_DEVICES and CUDA_DEVICE_ORDER.</param>
+/// <param name="Number">The user's number of the GPU, which PyTorch uses too. It depends on CUDA_VISIBLE_DEVICES and CUDA_DEVICE_ORDER.</param>
 /// <param name="Id">UUID: the same in every process and after every restart.</param>
 /// <param name="Multiprocessors">Number of streaming multiprocessors, which can differ between GPUs of one model.</param>
 /// <param name="Driver">Newest CUDA version that the driver supports.</param>
@@ -17,16 +19,22 @@ internal sealed record Gpu(
     string Driver
 )
 {
+    /// <summary>The GPU's position among those that this process sees, which libtorch uses.</summary>
+    public int Index { get; init; } = Number;
+
     /// <summary>Describes everything about the GPU that affects its results. GPUs with the same description compute the same bits.</summary>
     public string Hardware =>
         $"{Model} sm_{ComputeCapability.Major}{ComputeCapability.Minor} {Multiprocessors} multiprocessors";
+
+    /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
+    public ComputeDevice Open() => ComputeDevice.OpenGpu(Number, Hardware, Index);
 
     public override string ToString() => $"cuda:{Number} ({Model})";
 }
 
 /// <summary>The GPUs that NVIDIA's driver shows to this process, read through the driver's stable C interface.</summary>
 /// <param name="Cuda">Newest CUDA version that the driver supports. Null if there is no driver.</param>
-/// <param name="Missing">The reason why there are no GPUs, and what to do. Null if there are GPUs.</param>
+/// <param name="Missing">The reason why there are no GPUs, and what to do. Null if the machine has GPUs, or only lacks the chosen ones.</param>
 internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string? Missing)
 {
     private const string Library = "libcuda.so.1";
@@ -39,8 +47,30 @@ internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string?
         Minor = 76,
         MultiprocessorCount = 16;
 
+    private static GpuDriver? _started;
+
+    /// <summary>
+    /// Starts the driver so that this process sees only the chosen GPUs. Otherwise, libtorch would take memory on all GPUs at its first copy between
+    /// two. The driver starts only once, so later calls return the GPUs of the first.
+    /// </summary>
+    /// <param name="chosen">The user's numbers of the GPUs. Empty for all.</param>
+    public static GpuDriver Start(IEnumerable<int> chosen) =>
+        _started ??= Read(Library, [.. chosen.Distinct().Order()]);
+
+    /// <summary>Returns the value of CUDA_VISIBLE_DEVICES that leaves only the chosen GPUs.</summary>
+    /// <param name="visible">The user's value, such as Slurm sets it. Null if the variable isn't set.</param>
+    /// <param name="numbers">In ascending order, because the driver ignores all entries after one that doesn't exist.</param>
+    public static string Narrow(string? visible, IEnumerable<int> numbers)
+    {
+        var entries = visible?.Split(',', StringSplitOptions.TrimEntries).TakeWhile(entry => entry is [not '-', ..]);
+        return entries is null
+            ? string.Join(',', numbers)
+            : string.Join(',', numbers.Select(entries.ElementAtOrDefault).OfType<string>());
+    }
+
     /// <summary>Queries the driver. Takes some milliseconds without a driver, and up to a second with a driver.</summary>
-    public static GpuDriver Read(string library = Library)
+    /// <param name="numbers">The GPUs that this process may see, in ascending order. Empty for all.</param>
+    public static GpuDriver Read(string library = Library, params int[] numbers)
     {
         if (!NativeLibrary.TryLoad(library, out var driver))
         {
@@ -51,9 +81,17 @@ internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string?
             );
         }
 
+        if (numbers.Length > 0)
+        {
+            // After its first change, .NET keeps its own copy of the environment. So child processes still get the user's value, and the user's numbers.
+            var visible = Environment.GetEnvironmentVariable(VisibleDevices);
+            Environment.SetEnvironmentVariable(VisibleDevices, visible);
+            NativeEnvironment.Set(VisibleDevices, Narrow(visible, numbers));
+        }
+
         try
         {
-            return Read(driver);
+            return Read(driver, numbers);
         }
         catch (EntryPointNotFoundException e)
         {
@@ -61,42 +99,47 @@ internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string?
         }
     }
 
-    private static unsafe GpuDriver Read(nint driver)
+    private static unsafe GpuDriver Read(nint driver, int[] numbers)
     {
         int code,
             version,
             count;
         if ((code = ((delegate* unmanaged<uint, int>)Function("cuInit"))(0)) != 0)
         {
-            return new([], null, Failure(driver, code));
+            return None(code);
         }
 
         Check(((delegate* unmanaged<int*, int>)Function("cuDriverGetVersion"))(&version));
         Check(((delegate* unmanaged<int*, int>)Function("cuDeviceGetCount"))(&count));
         var cuda = new Version(version / 1000, version % 1000 / 10);
-        return count == 0
-            ? new([], cuda, Failure(driver, NoDevice))
-            : new([.. Enumerable.Range(0, count).Select(Describe)], cuda, null);
+        var isNarrowed = count <= numbers.Length; // a driver that had started before shows all GPUs
+        return count == 0 ? None(NoDevice) : new([.. Enumerable.Range(0, count).Select(Describe)], cuda, null);
 
-        Gpu Describe(int number)
+        GpuDriver None(int error) =>
+            new([], null, error == NoDevice && numbers.Length > 0 ? null : Failure(driver, error));
+
+        Gpu Describe(int index)
         {
             int device;
             nuint memory;
             Guid id;
             var name = stackalloc byte[NameBytes];
-            Check(((delegate* unmanaged<int*, int, int>)Function("cuDeviceGet"))(&device, number));
+            Check(((delegate* unmanaged<int*, int, int>)Function("cuDeviceGet"))(&device, index));
             Check(((delegate* unmanaged<byte*, int, int, int>)Function("cuDeviceGetName"))(name, NameBytes, device));
             Check(((delegate* unmanaged<Guid*, int, int>)Function("cuDeviceGetUuid_v2"))(&id, device));
             Check(((delegate* unmanaged<nuint*, int, int>)Function("cuDeviceTotalMem_v2"))(&memory, device));
             return new Gpu(
-                number,
+                isNarrowed ? numbers[index] : index,
                 new Guid(new ReadOnlySpan<byte>(&id, sizeof(Guid)), bigEndian: true),
                 Marshal.PtrToStringUTF8((nint)name) ?? "",
                 (long)memory,
                 new Version(Attribute(device, Major), Attribute(device, Minor)),
                 Attribute(device, MultiprocessorCount),
                 $"{cuda}"
-            );
+            )
+            {
+                Index = index,
+            };
         }
 
         int Attribute(int device, int attribute)

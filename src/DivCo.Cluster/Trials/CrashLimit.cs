@@ -56,6 +56,7 @@ internal static class CrashLimit
     private static TrialState CountCrash(TrialState state, Lease lease, string server, DateTimeOffset now)
     {
         var count = ForgetAfterProgress(state).Count + 1;
+        var cause = state.Crashes.Cause is { } known ? $": {known}" : "";
         state = state with
         {
             Crashes = new ServerCrashes
@@ -67,7 +68,10 @@ internal static class CrashLimit
         };
         if (count < MaxCrashes)
         {
-            return state with { Reason = $"its server {server} went down (crash {count} since its last progress)" };
+            return state with
+            {
+                Reason = $"its server {server} went down (crash {count} since its last progress){cause}",
+            };
         }
 
         return state with
@@ -75,7 +79,7 @@ internal static class CrashLimit
             Phase = TrialPhase.Failed,
             Lease = lease,
             Reason =
-                $"its server crashed {MaxCrashes} times without progress in between, the last time while {server} ran no other trial; "
+                $"its server crashed {MaxCrashes} times without progress in between, the last time while {server} ran no other trial{cause}; "
                 + "check its networks, its need for memory and the server's log; "
                 + $"its checkpoints are kept, and 'divco resume {lease.TrialId}' tries again",
         };
@@ -121,6 +125,9 @@ public sealed record ServerCrashes
 
     /// <summary>When the trial noticed the last crash.</summary>
     public DateTimeOffset Last { get; init; }
+
+    /// <summary>The cause of a crash that isn't counted yet, as a worker reported it. Null if no worker did.</summary>
+    public string? Cause { get; init; }
 
     /// <summary>The devices that work for the trial. They are stored, because a crash may also end the trial's grain.</summary>
     public IReadOnlyList<Device> Watched { get; init; } = [];

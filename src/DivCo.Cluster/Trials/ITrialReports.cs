@@ -17,4 +17,7 @@ public interface ITrialReports : ILeaseHolder
     /// Records a checkpoint that rank 0 has written. Ignores a checkpoint of an earlier quorum. Returns null or a reason, like <see cref="Report"/>.
     /// </summary>
     Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint);
+
+    /// <summary>Records why a worker is about to end its server's process.</summary>
+    Task ReportCrash(string cause);
 }

@@ -142,6 +142,11 @@ internal sealed class TrialGrain(
         return obstacle;
     }
 
+    public Task ReportCrash(string cause) =>
+        Write(
+            State.Phase == TrialPhase.Running ? State with { Crashes = State.Crashes with { Cause = cause } } : State
+        );
+
     public Task Notify() => _timer is null ? Task.CompletedTask : RunTurn();
 
     /// <summary>

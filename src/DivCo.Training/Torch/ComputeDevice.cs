@@ -27,14 +27,15 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     public static ComputeDevice Cpu => _cpu.Value;
 
     /// <summary>Returns a GPU of this process, after testing it.</summary>
-    /// <param name="number">The GPU's number in libtorch.</param>
+    /// <param name="number">The user's number of the GPU.</param>
     /// <param name="hardware">A description of the GPU and everything else that affects the bits of its results, except libtorch.</param>
+    /// <param name="index">The GPU's number in libtorch, which differs if other GPUs are hidden. Null if it's the same.</param>
     /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public static ComputeDevice OpenGpu(int number, string hardware)
+    public static ComputeDevice OpenGpu(int number, string hardware, int? index = null)
     {
         TorchRuntime.Initialise();
         var libtorch = TorchInstallation.Current;
-        var device = new Device(DeviceType.CUDA, number);
+        var device = new Device(DeviceType.CUDA, index ?? number);
         if (DeviceCheck.FindFailure(device) is { } failure)
         {
             throw new TorchUnusableException(
@@ -49,6 +50,7 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
             $"{hardware}; libtorch {libtorch.Version} for CUDA {libtorch.Cuda}; {TorchInstallation.KernelLibraries()}; deterministic; host {TorchRuntime.Host}"
         )
         {
+            Name = $"cuda:{number}",
             DownloadsBeside = true,
         };
         if (GpuDownload.FindFailure(gpu) is not { } refusal)
@@ -63,6 +65,11 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     }
 
     public string HardwareClass => hardwareClass;
+
+    /// <summary>The name by which the user knows the device, such as cuda:2.</summary>
+    private string Name { get; init; } = "the CPU";
+
+    public override string ToString() => Name;
 
     internal Device Device => device;
 
@@ -92,6 +99,7 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     internal ComputeDevice WithPrecision(Precision precision) =>
         new(device, hardwareClass)
         {
+            Name = Name,
             Precision = precision,
             KeepsInputs = KeepsInputs,
             DownloadsBeside = DownloadsBeside,
@@ -153,7 +161,7 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     /// reports the reason again on every call.
     /// </summary>
     /// <exception cref="ExternalException">The device is lost. The message comes from libtorch.</exception>
-    internal void ThrowIfLost()
+    public void ThrowIfLost()
     {
         using var scope = NewDisposeScope();
         _ = Read<float>(Zeros([1]));

@@ -42,7 +42,7 @@ internal static class DeviceCheck
         }
         catch (Exception e) when (e is ExternalException or InvalidOperationException or NotImplementedException)
         {
-            return e.Message.Split('\n')[0];
+            return TorchError.Describe(e);
         }
     }
 

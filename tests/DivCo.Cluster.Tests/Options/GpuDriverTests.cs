@@ -39,6 +39,19 @@ public sealed class GpuDriverTests : IDisposable
         Assert.Equal("NVIDIA H200 sm_90 108 multiprocessors", driver.Gpus[1].Hardware);
     }
 
+    [Theory]
+    [InlineData(null, "1,3", 1, 3)]
+    [InlineData("4,6,5", "6,5", 1, 2)]
+    [InlineData("GPU-5c8f1a2b, MIG-77777777", "MIG-77777777", 1)]
+    [InlineData("4,6", "6", 1, 2)]
+    [InlineData("4,-1,5", "", 2)]
+    [InlineData("", "", 0)]
+    public void Chosen_GPUs_are_counted_among_those_that_the_user_made_visible(
+        string? visible,
+        string narrowed,
+        params int[] numbers
+    ) => Assert.Equal(narrowed, GpuDriver.Narrow(visible, numbers));
+
     [Fact]
     public void Without_a_driver_it_says_what_to_install()
     {
@@ -118,6 +131,16 @@ public sealed class DeviceSlotTests
         );
     }
 
+    [Theory]
+    [InlineData("all")]
+    [InlineData("cuda:3")]
+    public void A_GPU_keeps_its_number_if_the_others_are_hidden(string choice)
+    {
+        var driver = _two with { Gpus = [Gpu(3, "77777777") with { Index = 0 }] };
+        var gpu = Assert.Single(Resolve(choice, driver, new Version(12, 8)).Devices).Gpu!;
+        Assert.Equal((3, 0), (gpu.Number, gpu.Index));
+    }
+
     [Fact]
     public void Without_a_GPU_all_means_one_thread_per_core()
     {
@@ -139,7 +162,7 @@ public sealed class DeviceSlotTests
     [InlineData("cuda:all", 0, 12, "NVIDIA driver", "--devices cpu")]
     [InlineData("cuda:0", 2, 0, "cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100)", "2.10.0", "/torch", "CPUs")]
     [InlineData("cuda:0", 2, 13, "driver", "12.8", "2.10.0", "/torch", "13.0")]
-    [InlineData("cuda:0,2,3", 2, 12, "cuda:2, cuda:3", "cuda:0 (NVIDIA A100), cuda:1 (NVIDIA A100)")]
+    [InlineData("cuda:0,2,3", 2, 12, "cuda:2, cuda:3", "divco devices --here")]
     public void Unavailable_devices_are_refused_with_the_reason(
         string choice,
         int gpus,

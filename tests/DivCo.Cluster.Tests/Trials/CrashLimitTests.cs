@@ -28,6 +28,21 @@ public sealed class CrashLimitTests
     }
 
     [Fact]
+    public void A_trial_fails_with_the_cause_of_its_last_crash()
+    {
+        Run([On("a", 0)]);
+        for (var life = 1; life <= 3; life++)
+        {
+            Assert.Null(_state.Crashes.Cause);
+            _state = _state with { Crashes = _state.Crashes with { Cause = $"cause-{life}" } };
+            Run([On("a", life)]);
+        }
+
+        Assert.Equal(TrialPhase.Failed, _state.Phase);
+        Assert.Mentions(_state.Reason, "cause-3", "divco resume");
+    }
+
+    [Fact]
     public void A_trial_that_takes_down_one_server_after_another_fails_too()
     {
         foreach (var server in (string[])["a", "b", "c"])

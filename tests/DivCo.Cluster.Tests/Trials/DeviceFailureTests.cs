@@ -1,33 +1,67 @@
+using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using DivCo.Cluster.Trials;
 using DivCo.Training.Steps;
 
 namespace DivCo.Cluster.Tests.Trials;
 
-/// <summary>Tests how errors of a device are classified. The messages are those of libtorch 2.10.</summary>
+/// <summary>
+/// Tests how errors of a device are classified. The folder Errors has the whole messages that libtorch 2.10 for CUDA gave on the null GPU, with file
+/// names in place of paths.
+/// </summary>
 public sealed class DeviceFailureTests
 {
     [Theory]
-    [InlineData(
-        "CUDA error: an illegal memory access was encountered\nCUDA kernel errors might be asynchronously reported at some other API call",
-        true
-    )]
-    [InlineData("CUDA error: uncorrectable ECC error encountered", true)]
-    [InlineData("CUDA error: device-side assert triggered", true)]
-    [InlineData("CUDA error: invalid argument", false)]
-    [InlineData("CUDA out of memory. Tried to allocate 20.00 MiB.", false)]
-    [InlineData("The size of tensor a (3) must match the size of tensor b (4)", false)]
-    public void Only_what_breaks_the_context_ends_the_process(string message, bool isLost) =>
-        Assert.Equal(isLost, DeviceFailure.IsLostGpu(message));
+    [InlineData("allocator-out-of-memory", true, "256.00 GiB", "79.94 GiB", "80.00 GiB", "trial.shards")]
+    [InlineData("out-of-memory-in-network", true, "1024.00 GiB", "trial.shards")]
+    [InlineData("runtime-out-of-memory", true, "CUDA error: out of memory", "trial.shards")]
+    [InlineData("view-in-network", true, "view size")]
+    [InlineData("no-derivative", true, "_cdist_backward")]
+    [InlineData("invalid-argument", false, "CUDA error: invalid argument")]
+    [InlineData("lost-in-cudnn", false, "engine")]
+    public void An_error_becomes_one_line_and_is_retried_only_if_that_can_help(
+        string error,
+        bool isRefused,
+        params string[] values
+    )
+    {
+        var (exit, reason, _) = DeviceFailure.Classify(Recorded(error), shards: 1, ActivationMemory.AllShards);
+        Assert.Equal(isRefused ? QuorumExit.Refused : QuorumExit.Failed, exit);
+        Assert.Mentions(reason, values);
+        Assert.DoesNotContain('\n', reason);
+    }
 
+    /// <param name="answers">The errors of the next calls to the GPU. Later calls succeed.</param>
     [Theory]
-    [InlineData(
-        "CUDA out of memory. Tried to allocate 2.50 GiB. GPU 0 has a total capacity of 139.72 GiB of which 1.94 GiB is free. Process 7 has 137.78 GiB memory in use.",
-        "GPU memory",
-        "2.50 GiB",
-        "1.94 GiB",
-        "139.72 GiB"
-    )]
+    [InlineData(null)]
+    [InlineData(null, "invalid-argument")]
+    [InlineData(null, "runtime-out-of-memory", "runtime-out-of-memory")]
+    [InlineData(null, "allocator-out-of-memory", "allocator-out-of-memory")]
+    [InlineData("CUDA error: an illegal memory access was encountered", "lost", "lost")]
+    public void Only_a_GPU_that_no_longer_computes_ends_the_process(string? loss, params string[] answers)
+    {
+        var errors = new Queue<string>(answers);
+        Assert.Equal(loss, DeviceFailure.FindLoss(Compute));
+
+        void Compute()
+        {
+            if (errors.TryDequeue(out var error))
+            {
+                throw Recorded(error);
+            }
+        }
+    }
+
+    /// <summary>.NET derives this exception from the type that libtorch's errors have.</summary>
+    [Fact]
+    public void An_error_of_a_socket_is_retried() =>
+        Assert.Equal(
+            QuorumExit.Failed,
+            DeviceFailure.Classify(new SocketException(111), 1, ActivationMemory.AllShards).Exit
+        );
+
+    /// <summary>These are the first lines of messages from later versions of libtorch, from its CPU allocator, and from cuBLAS.</summary>
+    [Theory]
     [InlineData(
         "Out of memory. Tried to allocate 512.00 MiB. GPU 1 has a total capacity of 79.10 GiB of which 3.00 MiB is free. Of the allocated memory 70.00 GiB is allocated by PyTorch",
         "GPU memory",
@@ -55,7 +89,7 @@ public sealed class DeviceFailureTests
     [Fact]
     public void After_running_out_of_memory_a_device_retries_with_the_activations_of_one_shard()
     {
-        var full = new TorchException("CUDA out of memory. Tried to allocate 20.00 MiB.");
+        var full = Recorded("allocator-out-of-memory");
         var (exit, _, next) = DeviceFailure.Classify(full, shards: 2, ActivationMemory.AllShards);
         Assert.Equal((QuorumExit.Failed, ActivationMemory.OneShard), (exit, next));
         Assert.Equal(QuorumExit.Refused, DeviceFailure.Classify(full, shards: 2, next).Exit);
@@ -67,6 +101,9 @@ public sealed class DeviceFailureTests
             (QuorumExit.Failed, "no such file", ActivationMemory.AllShards),
             DeviceFailure.Classify(new IOException("no such file"), 2, ActivationMemory.AllShards)
         );
+
+    private static TorchException Recorded(string name) =>
+        new(File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Trials", "Errors", $"{name}.txt")));
 
     /// <summary>TorchSharp throws ExternalException itself. Code analysis forbids creating one here, so the tests use a subclass.</summary>
     private sealed class TorchException(string message) : ExternalException(message);

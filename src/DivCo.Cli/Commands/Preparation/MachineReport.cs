@@ -18,17 +18,19 @@ internal static class MachineReport
         var (libtorch, missing) = Find();
         var obstacles = FindProblems(driver, libtorch, missing).ToList();
         var unusable = obstacles.FirstOrDefault();
+        var code = libtorch is null ? ExitCode.Failed : ExitCode.Ok;
         if (obstacles.Count == 0)
         {
-            // This machine can train on GPUs. Still report smaller problems, which affect only some kernels or some GPUs.
-            obstacles.AddRange(libtorch!.MissingLibraries());
+            // This machine can train on GPUs. Still report problems that affect only some GPUs or some kernels.
             obstacles.AddRange(driver.Gpus.Select(TestGpu).OfType<string>());
+            code = obstacles.Count > 0 ? ExitCode.Failed : code;
+            obstacles.AddRange(libtorch!.MissingLibraries());
         }
 
         if (terminal.Json)
         {
             terminal.WriteJson(ToJson(driver, libtorch, unusable, obstacles));
-            return ExitCode.Ok;
+            return code;
         }
 
         foreach (var gpu in driver.Gpus)
@@ -41,9 +43,12 @@ internal static class MachineReport
 
         terminal.Out.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
         terminal.Out.WriteLine($"driver  {(driver.Cuda is { } cuda ? $"runs CUDA up to {cuda}" : "none")}");
-        terminal.Out.WriteLine(
-            $"torch   {(libtorch is null ? "none" : $"{libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}")}"
-        );
+        if (libtorch is null)
+        {
+            throw new TorchUnusableException(string.Join('\n', obstacles));
+        }
+
+        terminal.Out.WriteLine($"torch   {libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}");
         terminal.Out.WriteLine($"--devices all uses {(unusable is null ? "the GPUs" : "CPU threads")}");
         if (unusable is null)
         {
@@ -60,11 +65,11 @@ internal static class MachineReport
             obstacles.ForEach(obstacle => terminal.Out.WriteLine($"  {obstacle}"));
         }
 
-        return ExitCode.Ok;
+        return code;
     }
 
     /// <summary>Returns all problems that prevent training on this machine's GPUs, each with its solution.</summary>
-    /// <param name="missing">The reason why libtorch wasn't found. Null if libtorch was found.</param>
+    /// <param name="missing">The reason why libtorch can't be loaded. Null if it can.</param>
     private static IEnumerable<string> FindProblems(GpuDriver driver, TorchInstallation? libtorch, string? missing) =>
         libtorch is null
             ? ((string?[])[driver.Missing, missing]).OfType<string>()
@@ -75,7 +80,7 @@ internal static class MachineReport
     {
         try
         {
-            _ = ComputeDevice.OpenGpu(gpu.Number, gpu.Hardware);
+            _ = gpu.Open();
             return null;
         }
         catch (TorchUnusableException e)
@@ -88,6 +93,7 @@ internal static class MachineReport
     {
         try
         {
+            TorchRuntime.Initialise();
             return (TorchInstallation.Current, null);
         }
         catch (TorchUnusableException e)

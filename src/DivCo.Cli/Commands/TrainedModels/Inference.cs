@@ -38,8 +38,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
             );
         }
 
-        var first = (await LocalMachine.ResolveDevicesAsync(choice, terminal, cancel)).Take(1);
-        var device = Cluster.Trials.LocalDevices.PlaceOf(DeviceSlot.FindOnThisMachine(first).Devices[0]);
+        var device = await LocalMachine.OpenDeviceAsync(choice, terminal, cancel);
         var cores = choice.IsDefinite && !choice.NeedsGpus ? choice.Threads : Environment.ProcessorCount;
         var threads = device == ComputeDevice.Cpu ? cores : Math.Min(cores, GpuThreads);
         var runner = new BatchRunner(threads, cancel) { Progress = CreateProgress(terminal) };
@@ -51,7 +50,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         {
             throw new CommandException(
                 ExitCode.Failed,
-                e.Message.Split('\n')[0],
+                TorchError.Describe(e),
                 "to compute without the GPU, use --devices cpu"
             );
         }

@@ -227,7 +227,7 @@ internal enum QuorumExit
     /// <summary>The worker lost the connection to a peer, or rejected what the peer sent.</summary>
     PeerLost,
 
-    /// <summary>The spec doesn't fit the trial's data or networks, or a shard doesn't fit into the device's memory.</summary>
+    /// <summary>The spec doesn't fit the trial's data or networks, libtorch refuses an operator, or a shard doesn't fit into the device's memory.</summary>
     Refused,
 
     /// <summary>Any other failure. The worker's state is discarded.</summary>

@@ -1,44 +1,51 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
-using DivCo.Cluster.Storage;
 using DivCo.Training.Steps;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>Classification of libtorch's errors by their messages: out of memory, or a GPU that this process can't use any more.</summary>
+/// <summary>Classification of a device's errors: out of memory, an error that must repeat, or a GPU that this process can't use any more.</summary>
 internal static partial class DeviceFailure
 {
     private const string Remedies =
         "to keep less in the device's memory at a time, raise trial.shards; to use less memory overall, lower trial.batch_size or trial.model.width";
 
-    // Out-of-memory messages of NVIDIA's libraries, which allocate GPU memory without libtorch.
+    // Out-of-memory messages of code that allocates memory without libtorch's allocators.
     private static readonly string[] _short =
     [
         "CUDA error: out of memory",
         "CUBLAS_STATUS_ALLOC_FAILED",
         "CUDNN_STATUS_ALLOC_FAILED",
+        "ALLOCATION_FAILED",
+        "std::bad_alloc",
     ];
 
-    // CUDA calls these errors sticky: after one of them, every later call in the process fails too.
-    private static readonly string[] _sticky =
-    [
-        "illegal memory access",
-        "illegal instruction",
-        "misaligned address",
-        "invalid program counter",
-        "unspecified launch failure",
-        "launch timed out",
-        "hardware stack error",
-        "device-side assert",
-        "uncorrectable ECC error",
-        "uncorrectable NVLink error",
-        "operation not supported on global/shared address space",
-    ];
+    /// <summary>
+    /// Returns the error with which every call to a GPU fails, so that the process must exit. Null if the device still computes. The error that ended
+    /// the training can't decide this: cuDNN and cuBLAS report a lost GPU like any other failure.
+    /// </summary>
+    /// <param name="compute">Computes something small on the device.</param>
+    public static string? FindLoss(Action compute)
+    {
+        // CUDA may report an earlier error once more, so only the second attempt counts.
+        return Try() is null ? null : Try();
 
-    /// <summary>Returns true if all later calls to this GPU will fail too, so that the process must exit.</summary>
-    public static bool IsLostGpu(string message) =>
-        message.Contains("CUDA error", StringComparison.Ordinal)
-        && _sticky.Any(words => message.Contains(words, StringComparison.OrdinalIgnoreCase));
+        string? Try()
+        {
+            try
+            {
+                compute();
+                return null;
+            }
+            catch (ExternalException e)
+            {
+                var reason = TorchError.Describe(e);
+                return IsOutOfMemory(reason) ? null : reason;
+            }
+        }
+    }
 
     /// <summary>
     /// Decides whether a worker may retry after a failure. If the device ran out of memory while it kept the activations of
@@ -53,12 +60,13 @@ internal static partial class DeviceFailure
         ActivationMemory activations
     )
     {
-        if (failure is not OutOfMemoryException && !IsOutOfMemory(failure.Message))
+        var message = TorchError.Describe(failure);
+        if (failure is not OutOfMemoryException && !IsOutOfMemory(message))
         {
-            return (QuorumExit.Failed, failure.Message, activations);
+            return (TorchError.MustRepeat(failure) ? QuorumExit.Refused : QuorumExit.Failed, message, activations);
         }
 
-        var reason = Explain(failure.Message);
+        var reason = Explain(message);
         return shards > 1 && activations == ActivationMemory.AllShards
             ? (
                 QuorumExit.Failed,
@@ -67,13 +75,6 @@ internal static partial class DeviceFailure
             )
             : (QuorumExit.Refused, $"{reason}; {Remedies}", activations);
     }
-
-    /// <summary>Restarts the server, since no call to this GPU can succeed in this process any more.</summary>
-    public static void RequestRestart(string device, string message) =>
-        Supervisor.RequestRestart(
-            $"the GPU of {device} no longer works in this process ({message.Split('\n')[0]})",
-            canSave: false
-        );
 
     // libtorch 2.10 starts the message with "CUDA out of memory", later versions with "Out of memory".
     [GeneratedRegex(
@@ -100,7 +101,7 @@ internal static partial class DeviceFailure
 
         return cpu.Success
             ? $"out of memory: a single allocation needed {double.Parse(cpu.Groups["asked"].ValueSpan, CultureInfo.InvariantCulture) / (1 << 20):0} MiB"
-            : "the device is out of memory";
+            : $"the device is out of memory ({message})";
     }
 
     [GeneratedRegex("can't allocate memory: you tried to allocate (?<asked>[0-9]+) bytes")]

@@ -125,12 +125,12 @@ internal sealed class DeviceTrial(
         }
         catch (Exception e)
         {
-            if (DeviceFailure.IsLostGpu(e.Message))
+            log.LogError(e, "{Trial} failed", ticket.TrialId);
+            if (DeviceFailure.FindLoss(device.ThrowIfLost) is { } loss)
             {
-                DeviceFailure.RequestRestart(assignment.Member.Id, e.Message);
+                RestartServer($"{device} of {assignment.Member.Silo} no longer works in its process ({loss})");
             }
 
-            log.LogError(e, "{Trial} failed", ticket.TrialId);
             var shards = _replica is { Config: var config }
                 ? ShardRanges
                     .For(
@@ -187,6 +187,18 @@ internal sealed class DeviceTrial(
     {
         _replica?.Dispose();
         (_replica, _held) = (null, null);
+    }
+
+    /// <summary>Ends this process, which asks for a restart. First notifies the trial, which would otherwise count a crash without a cause.</summary>
+    private void RestartServer(string cause)
+    {
+        var report = grains.GetGrain<ITrialReports>(ticket.TrialId).ReportCrash(cause);
+        report
+            .WaitAsync(TimeSpan.FromSeconds(5), time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing)
+            .GetAwaiter()
+            .GetResult();
+        Supervisor.RequestRestart(cause, canSave: false);
     }
 
     private DeviceExit Train(Prepare assignment, Func<bool> stopRequested, CancellationToken abort)
