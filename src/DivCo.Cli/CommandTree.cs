@@ -262,6 +262,7 @@ internal static class CommandTree
             {
                 Arguments.File,
                 ValidateCommand.Preview,
+                Arguments.OneDevice,
                 Arguments.Workers,
             }.WithAction(invoke, ValidateCommand.RunAsync),
             new Command("plan", "Estimate the cost of a sweep: wall time, device hours, memory and disk space.")

@@ -20,7 +20,7 @@ internal static class RunCommand
     {
         // 1. Check the sweep, the images and the devices before starting a server.
         var written = SpecInput.Load(arguments);
-        var file = await NetworkCheck.RunAsync(written, cancel);
+        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
         var given = SpecInput.Read(file, terminal);
         if (!written.HasUsableDataset)
         {

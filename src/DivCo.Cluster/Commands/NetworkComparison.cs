@@ -1,15 +1,21 @@
+using System.Runtime.InteropServices;
+using DivCo.Cluster.Options;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Torch;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Commands;
 
-/// <summary>Checks whether the exported networks of a sweep fit its trials. Like <see cref="NetworkTest"/>, it uses a child process.</summary>
+/// <summary>
+/// Checks whether the exported networks of a sweep fit its trials, and run with their settings. Like <see cref="NetworkTest"/>, it uses a child process.
+/// </summary>
 internal static class NetworkComparison
 {
     /// <summary>The command of divco that the child process runs. It reads the sweep from standard input, and calls <see cref="RunHere"/>.</summary>
@@ -33,18 +39,28 @@ internal static class NetworkComparison
         "model.latent_dim",
     ];
 
+    /// <summary>The fields that determine the kernels of networks. A kernel may fail only with a combination of them.</summary>
+    private static readonly string[] _combined = ["precision", "r1"];
+
     /// <summary>Compares the networks in a child process. They must have passed <see cref="NetworkTest"/>.</summary>
     /// <param name="sweep">A complete spec that names networks by their paths.</param>
     /// <param name="unusable">Networks to leave out.</param>
+    /// <param name="devices">The networks run on the first of these devices.</param>
     /// <returns>The problems found, and the reason why the child process failed. The reason is null if it didn't.</returns>
     public static async Task<(IReadOnlyList<NetworkFinding> Found, string? Failure)> RunAsync(
         SweepSpec sweep,
         IEnumerable<string> unusable,
+        DeviceChoice devices,
         string? dataRoot,
         CancellationToken cancel
     )
     {
-        var end = await ChildProcess.RunAsync([Command, "--", .. unusable], sweep.ToByteArray(), dataRoot, cancel);
+        var end = await ChildProcess.RunAsync(
+            [Command, "--devices", $"{devices}", "--", .. unusable],
+            sweep.ToByteArray(),
+            dataRoot,
+            cancel
+        );
         if (end.ExitCode != 0)
         {
             return ([], end.DescribeFailure());
@@ -59,29 +75,64 @@ internal static class NetworkComparison
     }
 
     /// <summary>Compares the networks in this process. Returns a line for each problem.</summary>
-    public static IEnumerable<string> RunHere(SweepSpec sweep, HashSet<string> unusable) =>
-        SelectTrials(sweep)
-            .SelectMany(trial => Compare(trial, unusable).Concat(CompareEvaluation(trial, unusable)))
-            .Select(found =>
-                $"{(found.IsError ? Error : Warning)}{found.Field}: {found.Message.ReplaceLineEndings(" ")}"
-            )
+    public static IEnumerable<string> RunHere(SweepSpec sweep, HashSet<string> unusable, DeviceChoice devices)
+    {
+        var trials = SelectTrials(sweep).ToList();
+        var (slots, unused, error) = DeviceSlot.FindOnThisMachine(devices);
+        var gpu = slots.Count > 0 ? slots[0].Gpu : null;
+        List<NetworkFinding> found;
+        try
+        {
+            found = CompareOn(gpu?.Open() ?? ComputeDevice.Cpu);
+        }
+        catch (Exception e) when (gpu is not null && e is TorchUnusableException or ExternalException)
+        {
+            // A training may be using the GPU's memory. That says nothing about the networks.
+            (found, error) = (CompareOn(ComputeDevice.Cpu), TorchError.Describe(e));
+        }
+
+        if (gpu is null && devices.DependsOnGpus && trials.Exists(trial => trial.Precision == "bf16"))
+        {
+            error ??= unused
+                ?? "this machine has none, and GPUs choose other types in bf16; if GPUs will train them, run divco validate there";
+        }
+
+        return found
+            .Concat(error is null ? [] : [new("trial.model", $"the networks were not tried on a GPU: {error}", false)])
+            .Select(one => $"{(one.IsError ? Error : Warning)}{one.Field}: {one.Message.ReplaceLineEndings(" ")}")
             .Distinct();
+
+        List<NetworkFinding> CompareOn(ComputeDevice device) =>
+            [
+                .. trials.SelectMany(trial =>
+                    Compare(trial, unusable, device).Concat(CompareEvaluation(trial, unusable, device))
+                ),
+            ];
+    }
 
     /// <summary>
     /// Returns a few trials that together reveal every network that doesn't fit. The first trial has the first value of every searched field.
-    /// Each further trial has another value of one field that determines shapes.
+    /// Each further trial has another value of one field that determines shapes. Each comes with every precision, with and without R1, if the search
+    /// draws these.
     /// </summary>
     internal static IEnumerable<TrialSpec> SelectTrials(SweepSpec sweep)
     {
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => Values(drawn.Value)[0]);
-        yield return SweepDefaults.Resolve(sweep, first);
-        foreach (var field in _deciding.Where(sweep.Parameters.ContainsKey))
+        var choices = _deciding
+            .Where(sweep.Parameters.ContainsKey)
+            .SelectMany(field => Values(sweep.Parameters[field]).Skip(1), (field, value) => With(first, field, value))
+            .Prepend(first);
+        foreach (var field in _combined.Where(sweep.Parameters.ContainsKey))
         {
-            foreach (var value in Values(sweep.Parameters[field]).Skip(1))
-            {
-                yield return SweepDefaults.Resolve(sweep, new Dictionary<string, Value>(first) { [field] = value });
-            }
+            var values = Values(sweep.Parameters[field])
+                .DistinctBy(value => (value.StringValue, value.NumberValue > 0));
+            choices = choices.SelectMany(_ => values, (choice, value) => With(choice, field, value));
         }
+
+        return choices.Select(choice => SweepDefaults.Resolve(sweep, choice));
+
+        static Dictionary<string, Value> With(Dictionary<string, Value> choice, string field, Value value) =>
+            new(choice) { [field] = value };
     }
 
     private static Value[] Values(ParameterSpec drawn) =>
@@ -91,7 +142,7 @@ internal static class NetworkComparison
     /// Networks to leave out: those that failed their test, and those that the sweep names by a hash. Networks with a hash are already on a server,
     /// which checks them itself.
     /// </param>
-    private static IEnumerable<NetworkFinding> Compare(TrialSpec trial, HashSet<string> unusable)
+    private static IEnumerable<NetworkFinding> Compare(TrialSpec trial, HashSet<string> unusable, ComputeDevice device)
     {
         var here = trial.Clone();
         if (unusable.Contains(here.Model.Generator))
@@ -113,7 +164,12 @@ internal static class NetworkComparison
         {
             var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
             var config = TrainingConfig.Parse(here, path => path);
-            return [.. TrialNetworkCheck.Run(config, dataRoot).Select(remark => CreateFinding(remark, isError: false))];
+            return
+            [
+                .. TrialNetworkCheck
+                    .Run(config, dataRoot, device)
+                    .Select(remark => CreateFinding(remark, isError: false)),
+            ];
         }
         catch (TrainingConfigException e)
         {
@@ -125,9 +181,13 @@ internal static class NetworkComparison
         }
     }
 
-    private static IEnumerable<NetworkFinding> CompareEvaluation(TrialSpec trial, HashSet<string> unusable) =>
+    private static IEnumerable<NetworkFinding> CompareEvaluation(
+        TrialSpec trial,
+        HashSet<string> unusable,
+        ComputeDevice device
+    ) =>
         TrialEvaluation
-            .CheckNetworks(trial, unusable)
+            .CheckNetworks(trial, unusable, device)
             .Select(error => new NetworkFinding(error.Field, error.Description, true));
 
     private static string[] Lines(string text) =>

@@ -172,7 +172,11 @@ public sealed record TrialEvaluation(
     /// <param name="trial">A complete trial that names networks by their paths.</param>
     /// <param name="skipped">Paths to leave out.</param>
     /// <returns>An error for each network that doesn't fit.</returns>
-    public static IReadOnlyList<Violation> CheckNetworks(TrialSpec trial, IReadOnlySet<string> skipped)
+    public static IReadOnlyList<Violation> CheckNetworks(
+        TrialSpec trial,
+        IReadOnlySet<string> skipped,
+        ComputeDevice device
+    )
     {
         var errors = new List<Violation>();
         Check("features", trial.Evaluation?.Features, ExportedFeatures.MostFeatures);
@@ -190,13 +194,7 @@ public sealed record TrialEvaluation(
             {
                 TorchRuntime.Initialise();
                 TorchRuntime.EnterThread();
-                using var _ = new ExportedFeatures(
-                    path,
-                    trial.Model.Channels,
-                    trial.Model.ImageSize,
-                    ComputeDevice.Cpu,
-                    longest
-                );
+                using var _ = new ExportedFeatures(path, trial.Model.Channels, trial.Model.ImageSize, device, longest);
             }
             catch (EvaluationException e)
             {

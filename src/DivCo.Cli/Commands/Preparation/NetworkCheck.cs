@@ -1,4 +1,5 @@
 using System.CommandLine;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Commands;
@@ -15,8 +16,9 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class NetworkCheck
 {
+    /// <param name="devices">The networks run on the first of these devices. Null for a GPU if there is one.</param>
     /// <returns>The sweep file. Its errors and warnings now include those of the networks.</returns>
-    public static async Task<SweepFile> RunAsync(SweepFile file, CancellationToken cancel)
+    public static async Task<SweepFile> RunAsync(SweepFile file, DeviceChoice? devices, CancellationToken cancel)
     {
         var networks = NetworkFields.ValuesIn(file.Spec).ToLookup(network => NetworkFields.IsHash(network.Value));
         if (!networks[false].Any())
@@ -59,6 +61,7 @@ internal static class NetworkCheck
             var (misfits, failure) = await NetworkComparison.RunAsync(
                 SweepDefaults.Apply(file.Spec),
                 unusable,
+                devices ?? DeviceChoice.All,
                 dataRoot: null,
                 cancel
             );
@@ -72,22 +75,32 @@ internal static class NetworkCheck
     }
 
     public static Command CreateTestCommand(Invocation invoke) =>
-        CreateChildCommand(NetworkTest.Command, invoke, files => files.SelectMany(NetworkTest.RunHere));
+        CreateChildCommand(NetworkTest.Command, invoke, (files, _) => files.SelectMany(NetworkTest.RunHere));
 
     public static Command CreateCompareCommand(Invocation invoke) =>
-        CreateChildCommand(NetworkComparison.Command, invoke, unusable =>
-            NetworkComparison.RunHere(SweepSpec.Parser.ParseFrom(Console.OpenStandardInput()), [.. unusable])
+        CreateChildCommand(NetworkComparison.Command, invoke, (unusable, devices) =>
+            NetworkComparison.RunHere(SweepSpec.Parser.ParseFrom(Console.OpenStandardInput()), [.. unusable], devices)
         );
 
     /// <summary>Creates a hidden command for a child process, which takes networks and prints lines.</summary>
-    private static Command CreateChildCommand(string name, Invocation invoke, Func<string[], IEnumerable<string>> run)
+    private static Command CreateChildCommand(
+        string name,
+        Invocation invoke,
+        Func<string[], DeviceChoice, IEnumerable<string>> run
+    )
     {
         var networks = new Argument<string[]>("networks") { Arity = ArgumentArity.ZeroOrMore };
-        var command = new Command(name, "Used by divco itself, to try networks in a separate process.") { networks };
+        var command = new Command(name, "Used by divco itself, to try networks in a separate process.")
+        {
+            networks,
+            Arguments.OneDevice,
+        };
         command.Hidden = true;
         return command.WithAction(invoke, (arguments, terminal, _) =>
         {
-            run(arguments.GetValue(networks) ?? []).ToList().ForEach(terminal.Out.WriteLine);
+            run(arguments.GetValue(networks) ?? [], arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All)
+                .ToList()
+                .ForEach(terminal.Out.WriteLine);
             return Task.FromResult(ExitCode.Ok);
         });
     }

@@ -26,7 +26,7 @@ internal static class PlanCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var file = await NetworkCheck.RunAsync(SpecInput.Load(arguments), cancel);
+        var file = await NetworkCheck.RunAsync(SpecInput.Load(arguments), devices: null, cancel);
         if (SpecInput.Read(file, terminal) is null)
         {
             return ExitCode.Usage;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
@@ -21,7 +22,7 @@ internal static class ValidateCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var written = SpecInput.Load(arguments);
-        var file = await NetworkCheck.RunAsync(written, cancel);
+        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
         if (!terminal.Json)
         {
             SpecInput.Read(file, terminal);

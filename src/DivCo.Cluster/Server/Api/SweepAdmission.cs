@@ -137,6 +137,9 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
                     NetworkComparison.RunAsync(
                         NetworkFields.ReplaceValues(spec, options.NetworkFile),
                         unusable: [],
+                        options.Devices is [{ Gpu: { } gpu }, ..]
+                            ? DeviceChoice.Cuda([gpu.Number])
+                            : DeviceChoice.Cpu(1),
                         options.DataRoot,
                         limit.Token
                     ),

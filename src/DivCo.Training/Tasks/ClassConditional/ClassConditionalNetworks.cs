@@ -88,7 +88,7 @@ internal sealed class ClassConditionalNetworks : IDisposable
             ? new ExportedGenerator(generator, model, dataset.ConditionShape, device)
             : new Generator(model, dataset.Conditions);
         Discriminator = model.Discriminator is { } discriminator
-            ? new ExportedDiscriminator(discriminator, model, dataset.ConditionShape, device)
+            ? new ExportedDiscriminator(discriminator, model, dataset.ConditionShape, device, config.R1 > 0)
             : new Discriminator(model, dataset.Conditions);
         Encoder =
             terms.Contrast is not null && model.Encoder is { } encoder

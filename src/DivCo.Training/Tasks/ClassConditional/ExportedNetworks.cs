@@ -11,27 +11,33 @@ namespace DivCo.Training.Tasks.ClassConditional;
 internal sealed class ExportedGenerator(string file, ModelConfig model, long[] condition, ComputeDevice device)
     : IGenerator
 {
-    private readonly ExportedNetwork _network = ExportedNetwork.Open(
-        file,
-        "generator",
-        model,
-        device,
-        inputs: InOrder(model, condition, ("latents", new long[] { model.LatentDim }), (NameOf(condition), condition)),
-        outputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])]
-    );
+    public ExportedNetwork Network { get; } =
+        ExportedNetwork.Open(
+            file,
+            "generator",
+            model,
+            device,
+            inputs: InOrder(
+                model,
+                condition,
+                ("latents", new long[] { model.LatentDim }),
+                (NameOf(condition), condition)
+            ),
+            outputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])]
+        );
 
-    public TensorLayout Parameters => _network.Parameters;
+    public TensorLayout Parameters => Network.Parameters;
 
-    public TensorLayout Statistics => _network.Buffers;
+    public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<DropoutLayer> Dropouts => _network.Dropouts;
+    public IReadOnlyList<DropoutLayer> Dropouts => Network.Dropouts;
 
     public Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor latents,
         Tensor conditions
-    ) => _network.Call(parameters, statistics, InOrder(model, condition, latents, conditions))[0];
+    ) => Network.Call(parameters, statistics, InOrder(model, condition, latents, conditions))[0];
 
     /// <summary>
     /// Returns inputs in the order that is usual for PyTorch generators: latents come before labels, but after an image. Without latents, only the
@@ -53,32 +59,36 @@ internal sealed class ExportedGenerator(string file, ModelConfig model, long[] c
 /// <summary>A discriminator exported from PyTorch. It computes logits for all rows of a call, since its layers can't be called separately.</summary>
 /// <param name="condition">Shape of one condition: [classes], or [C, H, W].</param>
 /// <exception cref="TrainingConfigException">The file isn't a discriminator for this task, or doesn't fit the trial. The message says why.</exception>
-internal sealed class ExportedDiscriminator(string file, ModelConfig model, long[] condition, ComputeDevice device)
-    : IDiscriminator
+internal sealed class ExportedDiscriminator(
+    string file,
+    ModelConfig model,
+    long[] condition,
+    ComputeDevice device,
+    bool isForR1
+) : IDiscriminator
 {
-    private readonly ExportedNetwork _network = ExportedNetwork.Open(
-        file,
-        "discriminator",
-        model,
-        device,
-        inputs:
-        [
-            ("images", [model.Channels, model.ImageSize, model.ImageSize]),
-            (condition.Length == 1 ? "labels" : "inputs", condition),
-        ],
-        outputs: [("logits", null), ("features", null)]
-    );
+    public ExportedNetwork Network { get; } =
+        ExportedNetwork.Open(
+            file,
+            "discriminator",
+            model,
+            device,
+            inputs:
+            [
+                ("images", [model.Channels, model.ImageSize, model.ImageSize]),
+                (condition.Length == 1 ? "labels" : "inputs", condition),
+            ],
+            outputs: [("logits", null), ("features", null)],
+            isForR1
+        );
 
-    public TensorLayout Parameters => _network.Parameters;
+    public TensorLayout Parameters => Network.Parameters;
 
-    public TensorLayout Statistics => _network.Buffers;
+    public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<DropoutLayer> Dropouts => _network.Dropouts;
+    public IReadOnlyList<DropoutLayer> Dropouts => Network.Dropouts;
 
-    public long[] TrunkShape => _network.FeatureShape(output: 1);
-
-    /// <summary>Layer and source line of a sigmoid that produces the logits. Null if the network doesn't end in a sigmoid.</summary>
-    public string? LastSigmoid => _network.LastSigmoid;
+    public long[] TrunkShape => Network.FeatureShape(output: 1);
 
     public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -87,7 +97,7 @@ internal sealed class ExportedDiscriminator(string file, ModelConfig model, long
         Tensor conditions
     )
     {
-        var outputs = _network.Call(parameters, statistics, images, conditions);
+        var outputs = Network.Call(parameters, statistics, images, conditions);
         var (logits, trunk) = (outputs[0], outputs[1].reshape([-1, .. TrunkShape]));
         return new DiscriminatorOutput(trunk, select => (select(logits), select(trunk)));
     }
@@ -100,30 +110,31 @@ internal sealed class ExportedDiscriminator(string file, ModelConfig model, long
 /// <exception cref="TrainingConfigException">The file isn't an encoder for the trial's images. The message says why.</exception>
 internal sealed class ExportedEncoder(string file, ModelConfig model, ComputeDevice device)
 {
-    private readonly ExportedNetwork _network = ExportedNetwork.Open(
-        file,
-        "encoder",
-        model with
-        {
-            AreDrawn = false,
-        },
-        device,
-        inputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])],
-        outputs: [("features", null)]
-    );
+    public ExportedNetwork Network { get; } =
+        ExportedNetwork.Open(
+            file,
+            "encoder",
+            model with
+            {
+                AreDrawn = false,
+            },
+            device,
+            inputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])],
+            outputs: [("features", null)]
+        );
 
-    public TensorLayout Parameters => _network.Parameters;
+    public TensorLayout Parameters => Network.Parameters;
 
-    public TensorLayout Statistics => _network.Buffers;
+    public TensorLayout Statistics => Network.Buffers;
 
     /// <summary>Shape of one image's features, [C, H, W].</summary>
-    public long[] FeatureShape => _network.FeatureShape(output: 0);
+    public long[] FeatureShape => Network.FeatureShape(output: 0);
 
     /// <param name="state">Parameters, followed by buffers if the network has any.</param>
     /// <param name="images">[rows, C, H, W].</param>
     /// <returns>[rows, C, H, W].</returns>
     public Tensor Features(IReadOnlyList<FlatTensors> state, Tensor images) =>
-        _network
+        Network
             .Call(state[0].Constants, new CallBuffers(state.ElementAtOrDefault(1), Result: null), images)[0]
             .reshape([-1, .. FeatureShape]);
 }

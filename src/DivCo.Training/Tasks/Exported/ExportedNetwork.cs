@@ -33,6 +33,7 @@ internal sealed class ExportedNetwork
     /// </param>
     /// <param name="device">Device that runs the network.</param>
     /// <param name="isForGpus">True to compile the network for GPUs. Null to decide by <paramref name="device"/>.</param>
+    /// <param name="isForR1">True if the network needs second derivatives.</param>
     /// <exception cref="ExportedNetworkException">An operator isn't allowed, or the network doesn't accept a varying number of rows.</exception>
     /// <remarks>
     /// The first call compiles the network. If libtorch can't compile it, libtorch ends the process. So check new files in a separate process first,
@@ -43,7 +44,8 @@ internal sealed class ExportedNetwork
         string prefix,
         ComputeDevice device,
         bool isDrawn = false,
-        bool? isForGpus = null
+        bool? isForGpus = null,
+        bool isForR1 = false
     )
     {
         _graph = archive.Program.GraphModule.Graph;
@@ -93,7 +95,7 @@ internal sealed class ExportedNetwork
             );
         }
 
-        TorchScript = TorchScriptWriter.Write(_graph, isForGpus ?? !device.IsCpu);
+        TorchScript = TorchScriptWriter.Write(_graph, isForGpus ?? !device.IsCpu, isForR1);
         if (!TorchScriptWriter.Uses(TorchScript, specs.ToList().FindIndex(spec => spec.UserInput is not null)))
         {
             throw new ExportedNetworkException(
@@ -171,6 +173,9 @@ internal sealed class ExportedNetwork
     /// </summary>
     public string? LastSigmoid => TorchScriptWriter.FindSigmoid(_graph, _graph.Outputs[0]);
 
+    /// <summary>The inputs that the task provides, with the shape of one row of each. Empty unless <see cref="Open"/> made this network.</summary>
+    public IReadOnlyList<(string Name, long[] Shape)> TaskInputs { get; private init; } = [];
+
     public TensorLayout Parameters { get; }
 
     /// <summary>
@@ -205,13 +210,23 @@ internal sealed class ExportedNetwork
         ModelConfig model,
         ComputeDevice device,
         (string Name, long[] Shape)[] inputs,
-        (string Name, long[]? Shape)[] outputs
+        (string Name, long[]? Shape)[] outputs,
+        bool isForR1 = false
     )
     {
         try
         {
             using var stream = File.OpenRead(file);
-            var network = new ExportedNetwork(ExportedArchive.Read(stream), name, device, model.AreDrawn);
+            var network = new ExportedNetwork(
+                ExportedArchive.Read(stream),
+                name,
+                device,
+                model.AreDrawn,
+                isForR1: isForR1
+            )
+            {
+                TaskInputs = inputs,
+            };
             var faults = new NetworkFaults();
             faults.Try(() => network._form = InputForm.Find(network.Inputs, inputs));
             faults.Try(() => Compare(network.Outputs, outputs));
@@ -255,6 +270,9 @@ internal sealed class ExportedNetwork
 
         return outputs;
     }
+
+    /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>
+    public string FindLayer(ExternalException error) => TorchScriptWriter.FindLayer(_graph, error);
 
     private Tensor[] Run(string function, Arguments call, Tensor[] masks) =>
         (Tensor[])_functions.Value.invoke(function, [.. _arguments.Select(argument => argument(call)), .. masks]);
@@ -350,9 +368,5 @@ public sealed class ExportedNetworkException(string message, Exception? inner = 
     }
 
     /// <summary>Returns the line of libtorch's error that gives the reason, without the stack trace of the compiled code.</summary>
-    internal static string Quote(ExternalException error)
-    {
-        var lines = error.Message.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-        return Quote(lines.LastOrDefault(line => line.Contains("Error: ", StringComparison.Ordinal)) ?? lines[0]);
-    }
+    internal static string Quote(ExternalException error) => Quote(TorchError.Describe(error));
 }

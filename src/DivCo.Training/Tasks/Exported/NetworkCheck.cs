@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
 using static TorchSharp.torch;
@@ -16,8 +17,8 @@ public static class NetworkCheck
     private static readonly int[] _rows = [2, 5];
 
     /// <summary>
-    /// Calls an exported network with batches of different sizes, and checks the results. Tests both versions of the compiled network: the one for
-    /// CPUs and the one for GPUs.
+    /// Calls an exported network with batches of different sizes, and checks the results. Tests all versions of the compiled network: for CPUs
+    /// and for GPUs, with and without second derivatives.
     /// </summary>
     /// <param name="path">Path of a file written by <c>torch.export.save</c>.</param>
     /// <returns>
@@ -32,11 +33,14 @@ public static class NetworkCheck
         Run(network, _rows);
         try
         {
-            // The version for GPUs also runs on the CPU, so it can be tested here.
-            var onGpus = new ExportedNetwork(archive, "network", ComputeDevice.Cpu, isForGpus: true);
-            if (onGpus.TorchScript != network.TorchScript)
+            // The versions for GPUs also run on the CPU, so they can be tested here.
+            HashSet<string> tested = [network.TorchScript];
+            foreach (var (isForGpus, isForR1) in ((bool, bool)[])[(false, true), (true, false)])
             {
-                Run(onGpus, _rows);
+                if (tested.Add(TorchScriptWriter.Write(archive.Program.GraphModule.Graph, isForGpus, isForR1)))
+                {
+                    Run(new ExportedNetwork(archive, "network", ComputeDevice.Cpu, false, isForGpus, isForR1), _rows);
+                }
             }
 
             return null;
@@ -68,6 +72,71 @@ public static class NetworkCheck
         }
     }
 
+    /// <summary>
+    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string)"/>, and generates with it.
+    /// </summary>
+    /// <param name="network">A network that a task has opened on <paramref name="device"/>.</param>
+    /// <param name="device">The device, with the trial's precision.</param>
+    /// <exception cref="ExportedNetworkException">libtorch refuses an operator. The message names the layer and what to change.</exception>
+    /// <exception cref="ExternalException">The device has failed, or is out of memory.</exception>
+    internal static void RunLikeTraining(ExportedNetwork network, ComputeDevice device, bool withR1)
+    {
+        var isBf16 = device.Precision == Precision.Bf16;
+        if (device.IsCpu && !isBf16 && !withR1)
+        {
+            return;
+        }
+
+        try
+        {
+            WithState(network, device, _rows[0], Train);
+        }
+        catch (ExternalException e) when (TorchError.MustRepeat(e))
+        {
+            string?[] fixes =
+            [
+                "use other operators there",
+                withR1 ? "set r1: 0" : null,
+                isBf16 ? "use precision: float32" : null,
+                device.IsCpu ? null : "train on CPUs (--devices cpu)",
+            ];
+            throw new ExportedNetworkException(
+                $"{network.FindLayer(e)} fails on {device}: {Quote(e)}; {string.Join(", or ", fixes.OfType<string>())}",
+                e
+            );
+        }
+
+        void Train(FlatTensors parameters, CallBuffers statistics)
+        {
+            Tensor[] inputs = [.. network.TaskInputs.Select(input => CreateInput([_rows[0], .. input.Shape], device))];
+            _ = device.Evaluate(() =>
+                network.Call(parameters.Constants, statistics with { Result = null, Masks = null }, inputs)
+            );
+
+            // Real images are float32. Generated ones have the generator's type, and the gradient must reach them.
+            var images = network.TaskInputs[0].Name == "images" ? inputs[0].requires_grad_() : null;
+            List<Tensor> terms = [];
+            using (device.Forward())
+            {
+                foreach (var type in (ScalarType[])(isBf16 && images is not null ? [float32, bfloat16] : [float32]))
+                {
+                    var outputs = network.Call(
+                        parameters.Leaves,
+                        statistics,
+                        [inputs[0].to(type).clone(), .. inputs[1..]]
+                    );
+                    terms.AddRange(outputs.Select(output => output.to(float64).sum()));
+                    terms.AddRange(withR1 && type == float32 ? [GradientPenalty.Sum(outputs[0], images!)] : []);
+                }
+            }
+
+            using (device.Backward())
+            {
+                autograd.backward(stack(terms).sum());
+            }
+        }
+    }
+
     private static void Run(ExportedNetwork network, params int[] counts)
     {
         if (network.Outputs.Count > 2)
@@ -77,26 +146,44 @@ public static class NetworkCheck
             );
         }
 
-        TorchRuntime.EnterThread();
-        using var parameters = InitialWeights.Create(network.Parameters, 0, ComputeDevice.Cpu);
-        using var buffers =
-            network.Buffers.Length == 0 ? null : InitialWeights.Create(network.Buffers, 0, ComputeDevice.Cpu);
-        using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, ComputeDevice.Cpu);
         foreach (var rows in counts)
         {
-            using var scope = NewDisposeScope();
             try
             {
-                Try(network, parameters, new CallBuffers(buffers, changes), rows);
+                WithState(network, ComputeDevice.Cpu, rows, (parameters, statistics) =>
+                    Try(network, parameters, statistics, rows)
+                );
             }
             catch (ExternalException e)
             {
                 throw new ExportedNetworkException(
-                    $"it fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(e)}",
+                    $"{network.FindLayer(e)} fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(e)}",
                     e
                 );
             }
         }
+    }
+
+    /// <summary>Runs a test with the network's parameters, and with the buffers and dropout masks of a training call.</summary>
+    private static void WithState(
+        ExportedNetwork network,
+        ComputeDevice device,
+        int rows,
+        Action<FlatTensors, CallBuffers> test
+    )
+    {
+        TorchRuntime.EnterThread();
+        using var parameters = InitialWeights.Create(network.Parameters, 0, device);
+        using var buffers = network.Buffers.Length == 0 ? null : InitialWeights.Create(network.Buffers, 0, device);
+        using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, device);
+        using var scope = NewDisposeScope();
+        SampleRow[] samples = [.. Enumerable.Range(0, rows).Select(row => new SampleRow(row, SampleRow.Query))];
+        var stream = new PhiloxStream(0, StreamPurpose.GeneratorDropout);
+        Tensor[] masks =
+        [
+            .. network.Dropouts.Select((layer, i) => device.Upload(layer.Draw(stream, i, time: 0, samples))),
+        ];
+        test(parameters, new CallBuffers(buffers, changes) { Masks = masks.Length == 0 ? null : masks });
     }
 
     private static void Try(ExportedNetwork network, FlatTensors parameters, CallBuffers statistics, int rows)
@@ -107,15 +194,6 @@ public static class NetworkCheck
                 CreateInput([rows, .. shape.Skip(1).Select(size => size ?? (shape.Length == 2 ? 1 : UnknownSide))])
             ),
         ];
-        SampleRow[] samples = [.. Enumerable.Range(0, rows).Select(row => new SampleRow(row, SampleRow.Query))];
-        Tensor[] masks =
-        [
-            .. network.Dropouts.Select(
-                (layer, number) =>
-                    layer.Draw(new PhiloxStream(0, StreamPurpose.GeneratorDropout), number, time: 0, samples)
-            ),
-        ];
-        statistics = statistics with { Masks = masks.Length == 0 ? null : masks };
         var outputs = CallWithoutWrites(network, parameters, statistics, inputs);
         if (statistics.Result is { } changes && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0])
         {
@@ -216,7 +294,7 @@ public static class NetworkCheck
     }
 
     /// <summary>Creates a tensor with fixed values between -1 and 1.</summary>
-    private static Tensor CreateInput(long[] shape)
+    private static Tensor CreateInput(long[] shape, ComputeDevice? device = null)
     {
         var values = new float[shape.Aggregate(1L, (product, size) => checked(product * size))];
         for (var i = 0; i < values.Length; i++)
@@ -224,6 +302,6 @@ public static class NetworkCheck
             values[i] = MathF.Sin(i);
         }
 
-        return ComputeDevice.Cpu.From<float>(values, shape);
+        return (device ?? ComputeDevice.Cpu).From<float>(values, shape);
     }
 }

@@ -34,6 +34,13 @@ internal static class Operators
         """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
     );
 
+    private static readonly FrozenSet<string> Aliasing = FrozenSet.Create(
+        """
+        alias chunk contiguous detach diagonal expand flatten movedim narrow permute reshape select slice split split_with_sizes squeeze t to transpose unbind
+        unflatten unfold unsqueeze view view_as
+        """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
+    );
+
     private static readonly FrozenSet<string> Random = FrozenSet.Create(
         """
         bernoulli binomial cauchy exponential fractional_max_pool2d geometric log_normal multinomial native_dropout normal poisson rand rand_like randint
@@ -62,6 +69,26 @@ internal static class Operators
 
     /// <summary>Returns true if an operator always draws random numbers, regardless of its arguments.</summary>
     public static bool IsRandom(string name) => Random.Contains(WithoutUnderscore(name));
+
+    /// <summary>Returns the nodes whose result the graph changes in place, directly or through a view.</summary>
+    public static HashSet<Node> FindOverwritten(Graph graph)
+    {
+        var (nodes, names) = (new HashSet<Node>(), new HashSet<string?>());
+        foreach (var node in graph.Nodes.Reverse())
+        {
+            var results = node.Outputs.SelectMany(output => output.AsTensors ?? [output.AsTensor ?? new("")]);
+            var isOverwritten = results.Any(tensor => names.Contains(tensor.Name)) && nodes.Add(node);
+            if (
+                node.Inputs.Count > 0
+                && (node.Operator.EndsWith('_') || (isOverwritten && Aliasing.Contains(node.Operator)))
+            )
+            {
+                names.Add(node.Inputs[0].Arg.AsTensor?.Name);
+            }
+        }
+
+        return nodes;
+    }
 
     /// <summary>Returns the dropout probability of a call in training. 0 if the call never drops elements.</summary>
     public static double DroppedShare(string name, IReadOnlyList<NamedArgument> inputs)

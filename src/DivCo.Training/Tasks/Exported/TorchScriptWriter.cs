@@ -1,6 +1,8 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.RegularExpressions;
+using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
 
 namespace DivCo.Training.Tasks.Exported;
@@ -15,32 +17,8 @@ internal sealed partial class TorchScriptWriter
     public const string Training = "train",
         Evaluation = "evaluate";
 
-    private const string DroppingAttention = "dropping_attention";
-
-    /// <summary>
-    /// TorchScript of PyTorch's attention, except that the caller provides the dropout mask. TorchScript identifies types by numbers: 11 stands for
-    /// bool.
-    /// </summary>
-    private const string AttentionText = $"""
-        def {DroppingAttention}(kept: Optional[Tensor], query: Tensor, key: Tensor, value: Tensor, attn_mask: Optional[Tensor] = None, dropout_p: float = 0.0, is_causal: bool = False, scale: Optional[float] = None) -> Tensor:
-            factor = float(query.size(-1)) ** -0.5
-            if scale is not None:
-                factor = scale
-            scores = torch.matmul(query, torch.transpose(key, -2, -1)) * factor
-            if is_causal:
-                scores = torch.masked_fill(scores, torch.triu(torch.ones_like(scores), 1) > 0, -float("inf"))
-            if attn_mask is not None:
-                if attn_mask.dtype == 11:
-                    scores = torch.masked_fill(scores, torch.logical_not(attn_mask), -float("inf"))
-                else:
-                    scores = scores + attn_mask
-            weights = torch.softmax(scores, -1)
-            if kept is not None:
-                weights = weights * kept.to(weights.dtype)
-            return torch.matmul(weights, value)
-
-
-        """;
+    private const string DroppingAttention = "dropping_attention",
+        R1Suffix = "_for_r1";
 
     private const int LargestMemoryFormat = 4;
     private static readonly int[] _memoryFormats = [0, 0, 2, 3, 1];
@@ -70,15 +48,19 @@ internal sealed partial class TorchScriptWriter
     private readonly StringBuilder _text = new();
     private readonly bool _training;
     private readonly bool _isForGpus;
+    private readonly bool _isForR1;
+    private readonly HashSet<Node> _overwritten;
     private readonly List<DropoutLayer> _dropouts;
     private readonly NetworkFaults _faults = new();
     private IReadOnlyDictionary<string, TensorMeta> _sizes;
     private int _values;
+    private int _node;
     private bool _isInner;
 
-    private TorchScriptWriter(Graph graph, bool training, bool isForGpus)
+    private TorchScriptWriter(Graph graph, bool training, bool isForGpus, bool isForR1)
     {
-        (_training, _isForGpus) = (training, isForGpus);
+        (_training, _isForGpus, _isForR1) = (training, isForGpus, isForR1);
+        _overwritten = Operators.FindOverwritten(graph);
         _dropouts = [.. DropoutLayer.Find(graph)];
         _sizes = graph.TensorValues;
         var names = new Dictionary<string, string>();
@@ -106,22 +88,28 @@ internal sealed partial class TorchScriptWriter
         );
     }
 
+    /// <summary>The TorchScript of the functions that replace operators.</summary>
+    public static string Replacements { get; } =
+        new StreamReader(typeof(TorchScriptWriter).Assembly.GetManifestResourceStream("replacements.py")!).ReadToEnd();
+
     /// <summary>
     /// Returns the TorchScript of two functions, one for training and one for evaluation. Both take the graph's inputs, in order, and return a list
     /// of the graph's outputs. The training function also takes dropout masks as its last arguments, one for each layer that
     /// <see cref="DropoutLayer.Find"/> returns.
     /// </summary>
     /// <param name="isForGpus">True to replace operators that aren't deterministic on GPUs.</param>
+    /// <param name="isForR1">True to replace operators that have no second derivative.</param>
     /// <exception cref="ExportedNetworkException">
     /// The graph contains an operator that isn't allowed. The message names the operator and the line of the user's code.
     /// </exception>
-    public static string Write(Graph graph, bool isForGpus = false)
+    public static string Write(Graph graph, bool isForGpus = false, bool isForR1 = false)
     {
         var text =
-            new TorchScriptWriter(graph, training: true, isForGpus)._text.ToString()
-            + new TorchScriptWriter(graph, training: false, isForGpus)._text;
-        text = text.Contains(DroppingAttention, StringComparison.Ordinal) ? AttentionText + text : text;
-        return text.Contains(GpuOperators.Suffix, StringComparison.Ordinal) ? GpuOperators.TorchScript + text : text;
+            new TorchScriptWriter(graph, training: true, isForGpus, isForR1)._text.ToString()
+            + new TorchScriptWriter(graph, training: false, isForGpus, isForR1)._text;
+        return Regex.IsMatch(text, $"{DroppingAttention}|{R1Suffix}|{GpuOperators.Suffix}")
+            ? Replacements + text
+            : text;
     }
 
     /// <summary>Returns true if the code returned by <see cref="Write"/> uses the input with this number.</summary>
@@ -131,10 +119,27 @@ internal sealed partial class TorchScriptWriter
         return statements.Any(line => Regex.IsMatch(line, $@"\bv{input}\b"));
     }
 
+    /// <summary>Returns the layer that caused an error in a call of the graph or in its backward pass, worded like <see cref="Describe"/>.</summary>
+    public static string FindLayer(Graph graph, ExternalException error)
+    {
+        // An error in a call shows the statement, which ends with its node's number. An error in a backward pass can only name an operator.
+        var reason = TorchError.Describe(error);
+        var node = FailedStatement().Match(error.Message) is { Success: true } statement
+            ? graph.Nodes[int.Parse(statement.Groups[1].ValueSpan, CultureInfo.InvariantCulture)]
+            : graph
+                .Nodes.Where(one =>
+                    one.Operator != ""
+                    && reason.Contains($"{one.Operator.TrimEnd('_')}_backward", StringComparison.Ordinal)
+                )
+                .MaxBy(one => one.Operator.Length);
+        return node is null ? "it" : Describe(node);
+    }
+
     private void Add(Graph graph, Dictionary<string, string> names)
     {
-        foreach (var node in graph.Nodes)
+        foreach (var (number, node) in graph.Nodes.Index())
         {
+            _node = _isInner ? _node : number;
             if (!_faults.Try(() => AddChecked(node, names)))
             {
                 Skip(node, names);
@@ -239,12 +244,27 @@ internal sealed partial class TorchScriptWriter
         }
 
         var arguments = node.Inputs.Select(
-            (input, i) =>
-                (input.IsByName ? $"{Identifier(input.Name)}=" : "")
-                + (i == TrainingFlag(name, node.Inputs) && !_training ? "False" : Value(input.Arg, names))
+            (input, i) => (input.IsByName ? $"{Identifier(input.Name)}=" : "") + ArgumentText(input.Arg, i)
         );
-        var function = drops ? $"{DroppingAttention}({MaskOf(node)}, " : $"{Function(node, name)}(";
+        var mask = drops ? MaskOf(node) : "None";
+        var isOwnAttention = drops || (_isForR1 && name == Operators.Attention);
+        var function = isOwnAttention ? $"{DroppingAttention}({mask}, " : $"{Function(node, name)}(";
         Assign(node, names, $"{function}{string.Join(", ", arguments)})");
+
+        string ArgumentText(Argument argument, int position)
+        {
+            if (position == TrainingFlag(name, node.Inputs) && !_training)
+            {
+                return "False";
+            }
+
+            var isFloat =
+                _sizes.GetValueOrDefault(argument.AsTensor?.Name ?? "")?.Dtype
+                == (int)TorchSharp.torch.ScalarType.Float32 + 1;
+            return position > 0 && isFloat && _isForGpus && GpuOperators.NeedsOneType(name)
+                ? $"{Value(argument, names)}.to({Value(node.Inputs[0].Arg, names)}.dtype)"
+                : Value(argument, names);
+        }
     }
 
     /// <summary>Returns the axes of a node's input that always have size 1, whatever the number of rows.</summary>
@@ -289,7 +309,7 @@ internal sealed partial class TorchScriptWriter
     private static string Mask(int layer) => $"m{layer}";
 
     /// <summary>
-    /// Returns the name of the TorchScript function for an operator. For GPUs, that can be a replacement from <see cref="GpuOperators"/>.
+    /// Returns the name of the TorchScript function for an operator. That can be one of the <see cref="Replacements"/>.
     /// </summary>
     private string Function(Node node, string name)
     {
@@ -298,6 +318,22 @@ internal sealed partial class TorchScriptWriter
             throw new ExportedNetworkException(
                 $"{Describe(node)} calls {Quote(node.Target)}, whose gradient isn't deterministic on GPUs; train it on CPUs, or use other operators"
             );
+        }
+
+        // The export drops each contiguous() that does nothing on its device, but other kernels return other strides. reshape copies only where view
+        // would fail. A write to such a copy would be lost.
+        if (
+            node.Target is "torch.ops.aten.view.default" or "torch.ops.aten.view_as.default"
+            && !_isInner
+            && !_overwritten.Contains(node)
+        )
+        {
+            return name == "view" ? "torch.reshape" : "torch.reshape_as";
+        }
+
+        if (_isForR1 && name == "hardsigmoid")
+        {
+            return name + R1Suffix;
         }
 
         if (!_isForGpus || !GpuOperators.Replaces(name))
@@ -361,7 +397,10 @@ internal sealed partial class TorchScriptWriter
                 break;
             default:
                 var values = node.Outputs.Select(_ => NewValue()).ToArray();
-                _text.Append(CultureInfo.InvariantCulture, $"    {string.Join(", ", values)} = {expression}\n");
+                _text.Append(
+                    CultureInfo.InvariantCulture,
+                    $"    {string.Join(", ", values)} = {expression}  # {_node}\n"
+                );
                 for (var i = 0; i < values.Length; i++)
                 {
                     names[NameOf(node.Outputs[i])] = values[i];
@@ -374,7 +413,7 @@ internal sealed partial class TorchScriptWriter
     private string Assign(string expression, string type = "")
     {
         var value = NewValue();
-        _text.Append(CultureInfo.InvariantCulture, $"    {value}{type} = {expression}\n");
+        _text.Append(CultureInfo.InvariantCulture, $"    {value}{type} = {expression}  # {_node}\n");
         return value;
     }
 
@@ -512,6 +551,9 @@ internal sealed partial class TorchScriptWriter
 
     [GeneratedRegex("""File "(?<file>[^"\n]*)", line (?<line>[0-9]{1,9}), in [^\n]*\n(?<code>[^\n]*)""")]
     private static partial Regex Frame();
+
+    [GeneratedRegex(@"# ([0-9]+)\n[ ~]*<--- HERE")]
+    private static partial Regex FailedStatement();
 
     private sealed class UnknownArgumentException(string message) : Exception(message);
 }

@@ -59,7 +59,11 @@ public sealed class GpuOperatorsTests
     [Fact]
     public void Every_function_has_the_name_of_one_that_networks_may_use() =>
         Assert.All(Operators.Names.Where(GpuOperators.Replaces), name =>
-            Assert.Contains($"def {name}{GpuOperators.Suffix}(", GpuOperators.TorchScript, StringComparison.Ordinal)
+            Assert.Contains(
+                $"def {name}{GpuOperators.Suffix}(",
+                TorchScriptWriter.Replacements,
+                StringComparison.Ordinal
+            )
         );
 
     [Theory]
@@ -111,7 +115,7 @@ public sealed class GpuOperatorsTests
         );
         var functions = jit.compile(
             $"""
-            {GpuOperators.TorchScript}
+            {TorchScriptWriter.Replacements}
             def expected(x: Tensor) -> Tensor:
                 return torch.{kernel}(x, {arguments}){result}
 

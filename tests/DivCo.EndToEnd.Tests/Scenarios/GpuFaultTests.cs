@@ -1,0 +1,123 @@
+using DivCo.EndToEnd.Tests.Processes;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Commands on a machine whose GPUs others use too, and on GPUs that fail.</summary>
+public sealed class GpuFaultTests
+{
+    private static readonly string _networks = Path.Combine(
+        Installation.Repository,
+        "tests/DivCo.Training.Tests/Tasks/Exported/Networks"
+    );
+
+    /// <summary>libtorch's message for this lack of memory also has the words "device-side assertions".</summary>
+    [Fact]
+    public async Task A_run_opens_only_the_chosen_GPUs_and_a_lack_of_memory_restarts_no_server()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["CUDA_VISIBLE_DEVICES"] = "0,3,1";
+        scenario.Environment["NULLGPU_FAIL"] = "launch:2:400";
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 2));
+        (await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1,2")).MustSucceed();
+
+        var log = scenario.GpuLog;
+        Assert.Equal([1, 3], log.Contexts);
+        Assert.Single(log.Events, one => one.Kind == "injected");
+        Assert.Single(log.Events.Where(one => one.Kind == "context").DistinctBy(one => one.Process));
+    }
+
+    [Fact]
+    public async Task Validate_tries_networks_on_the_chosen_GPU()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Write("sweep.yaml", WithLayer("write_through_view"));
+        var result = await scenario.Run("validate", "sweep.yaml", "--devices", "cuda:2");
+        result.MustEndWith(2);
+        Assert.Mentions(result.Errors, "trial.model.discriminator", "layers.py", "cuda:2");
+        Assert.Equal([2], scenario.GpuLog.Contexts);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Validate_warns_if_it_cannot_use_a_GPU_that_matters()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Write("sweep.yaml", WithLayer("manhattan", "precision: bf16"));
+        Assert.Empty(await FindWarnings("--devices", "cpu"));
+        Assert.Mentions(Assert.Single(await FindWarnings()), "cuda:0", "out of memory");
+        scenario.Environment["CUDA_VISIBLE_DEVICES"] = "-1";
+        Assert.Mentions(Assert.Single(await FindWarnings()), "GPU", "bf16");
+        Assert.Empty(scenario.GpuLog.Contexts);
+
+        async Task<List<string>> FindWarnings(params string[] options)
+        {
+            var result = await scenario.Run(["validate", "sweep.yaml", "--output", "json", .. options]);
+            result.MustSucceed();
+            return
+            [
+                .. result.Json.GetProperty("warnings").EnumerateArray().Select(one => $"{one.GetProperty("message")}"),
+            ];
+        }
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_server_tries_submitted_networks_on_its_own_GPU()
+    {
+        await using var scenario = CreateScenario();
+        await scenario.Server("north", options: ["--devices", "cuda:3"]);
+        var result = await scenario.Run("submit", scenario.Write("sweep.yaml", WithLayer("write_through_view")));
+        result.MustEndWith(2);
+        Assert.Mentions(result.Errors, "trial.model.discriminator", "layers.py", "cuda:3");
+        Assert.Equal([3], scenario.GpuLog.Contexts);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Verify_opens_only_the_chosen_GPUs()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 3));
+        (await scenario.Run("verify", "sweep.yaml", "--devices", "cuda:3,1", "--workers", "1,2")).MustSucceed();
+        Assert.Equal([1, 3], scenario.GpuLog.Contexts);
+    }
+
+    [Fact]
+    public async Task A_trial_that_keeps_losing_its_GPU_fails_with_the_error_of_CUDA()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["NULLGPU_FAIL"] = "launch:700:200";
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 2, workers: 1));
+        var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1", "--output", "json");
+        result.MustEndWith(1);
+
+        var trial = result.Json.GetProperty("status").GetProperty("trials")[0];
+        var reason = trial.GetProperty("reason").GetString();
+        Assert.Mentions(reason, "3", "cuda:1", "illegal memory access");
+        Assert.DoesNotContain("frame #", reason, StringComparison.Ordinal);
+        Assert.Mentions(result.Errors, "75", "illegal memory access");
+        Assert.Equal(3, scenario.GpuLog.Events.Count(one => one.Kind == "injected"));
+    }
+
+    /// <summary>Returns a machine with four GPUs, of which somebody has filled the first. conda's libraries aren't on the library path.</summary>
+    private static Scenario CreateScenario()
+    {
+        var scenario = new Scenario();
+        scenario.UseNullGpus(4);
+        scenario.Environment["NULLGPU_FULL"] = "0";
+        scenario.Environment["LD_LIBRARY_PATH"] = scenario.Environment["LD_LIBRARY_PATH"].Split(':')[0];
+        return scenario;
+    }
+
+    private static string WithLayer(string name, string more = "") =>
+        $$"""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: layer}
+            spec:
+              trial:
+                dataset: {name: modes}
+                model: {width: 4, discriminator: {{_networks}}/layer-{{name}}.pt2}
+                {{more}}
+            """;
+}
