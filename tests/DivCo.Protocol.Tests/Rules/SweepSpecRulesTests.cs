@@ -405,6 +405,18 @@ public sealed class SweepSpecRulesTests
         );
     }
 
+    [Theory]
+    [InlineData("tf32", "false", 1)]
+    [InlineData("tf32", "true", 0)]
+    [InlineData("bf16", "false", 0)]
+    public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, string graphs, int warnings)
+    {
+        var spec = Specs.Of(
+            $$"""{"name": "n", "parameters": {"precision": {"values": ["float32", "{{other}}"]} }, "resources": {"cudaGraphs": {{graphs}} } }"""
+        );
+        Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
+    }
+
     [Fact]
     public void Batch_norm_over_shards_of_negatives_warns_and_names_instance_norm()
     {
