@@ -1,8 +1,9 @@
 """DivCo's class-conditional step in plain PyTorch, for comparison in tests/gpu.
 
-Measures samples per second in eager mode and, on a GPU, with CUDA graphs, first uncompiled and then compiled. Prints one line per mode: name and result.
+Measures samples per second in eager mode and with CUDA graphs, first uncompiled and then compiled. Prints one line per mode: name and result.
 All inputs are on the device from the start, and nothing is reported or saved.
-Usage: gpu-step.py DEVICE WIDTH IMAGE_SIZE BATCH float32|tf32|bf16
+The networks get as many rows as with DivCo's defaults: two images for each condition, and a positive and negatives for one condition in eight.
+Usage: gpu-step.py WIDTH IMAGE_SIZE BATCH float32|tf32|bf16 SECONDS
 """
 import contextlib
 import sys
@@ -12,12 +13,13 @@ import torch
 from torch import nn
 from torch.nn import functional
 
-device, width, size = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-batch, precision = int(sys.argv[4]), sys.argv[5]
+width, size, batch = (int(argument) for argument in sys.argv[1:4])
+device, precision, seconds = "cuda", sys.argv[4], float(sys.argv[5])
 latent, classes, negatives, features, tau = 64, 10, 10, 128, 0.5
 halvings = size.bit_length() - 3
 channels = [width << i for i in range(halvings)]
-rows = (negatives + 2) * batch
+judged_rows, contrasted = 2 * batch, batch // 8
+rows = judged_rows + (negatives + 1) * contrasted
 
 
 class Generator(nn.Module):
@@ -54,48 +56,42 @@ torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precis
 
 
 def arithmetic():
-    return torch.autocast(device.split(":")[0], torch.bfloat16, cache_enabled=False) if precision == "bf16" else contextlib.nullcontext()
+    return torch.autocast(device, torch.bfloat16, cache_enabled=False) if precision == "bf16" else contextlib.nullcontext()
 
 
 generator, discriminator = Generator().to(device), Discriminator().to(device)
 head = torch.randn(channels[-1] * 16, features, device=device)
 codes = torch.randn(rows, latent, device=device)
-labels = functional.one_hot(torch.arange(batch, device=device) % classes, classes).float()
-all_labels = labels.repeat(negatives + 2, 1)
+labels = functional.one_hot(torch.arange(rows, device=device) % classes, classes).float()
 reals = torch.rand(batch, 1, size, size, device=device) * 2 - 1
-options = {"fused": True, "capturable": True} if device.startswith("cuda") else {}
-of_generator, of_discriminator = (torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), **options) for net in (generator, discriminator))
+of_generator, of_discriminator = (torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True, capturable=True) for net in (generator, discriminator))
 
 
 def loss_of_discriminator(images):
-    real, fake = discriminator(reals, labels)[0], discriminator(images, labels)[0]
+    real, fake = discriminator(reals, labels[:batch])[0], discriminator(images, labels[:judged_rows])[0]
     return functional.softplus(-real).mean() + functional.softplus(fake).mean()
 
 
 def loss_of_generator(images):
-    logits, trunk = discriminator(images, all_labels)
-    found = functional.normalize(trunk.flatten(1) @ head).view(negatives + 2, batch, features)
+    logits, trunk = discriminator(images, labels)
+    found = functional.normalize(trunk[judged_rows - contrasted:].flatten(1) @ head).view(negatives + 2, contrasted, features)
     similar = (found[:1] * found[1:]).sum(2) / tau
-    return functional.softplus(-logits[:batch]).mean() + (similar.logsumexp(0) - similar[0]).mean()
+    return functional.softplus(-logits[:judged_rows]).mean() + (similar.logsumexp(0) - similar[0]).mean()
 
 
 def measure(name, generate, judge, deceive, graph=False):
     def step():
         with arithmetic():
-            images = generate(codes, all_labels)
-            judged = judge(images[:batch].detach())
+            images = generate(codes, labels)
+            judged = judge(images[:judged_rows].detach())
         of_discriminator.zero_grad()
         judged.backward()
         of_discriminator.step()
         of_generator.zero_grad()
         with arithmetic():
             deceived = deceive(images)
-        deceived.backward()
+        deceived.backward(inputs=list(generator.parameters()))
         of_generator.step()
-
-    def wait():
-        if device.startswith("cuda"):
-            torch.cuda.synchronize()
 
     run = step
     if graph:
@@ -113,18 +109,17 @@ def measure(name, generate, judge, deceive, graph=False):
 
     for _ in range(5):
         run()
-    wait()
+    torch.cuda.synchronize()
     began, steps = time.perf_counter(), 0
-    while time.perf_counter() - began < 4:
+    while steps == 0 or time.perf_counter() - began < seconds:
         for _ in range(5):
             run()
-        wait()
+        torch.cuda.synchronize()
         steps += 5
     print(name, round(batch * steps / (time.perf_counter() - began)), flush=True)
 
 
 functions = (generator, loss_of_discriminator, loss_of_generator)
 measure("eager", *functions)
-if device.startswith("cuda"):
-    measure("graph", *functions, graph=True)
-    measure("compiled", *(torch.compile(function) for function in functions), graph=True)
+measure("graph", *functions, graph=True)
+measure("compiled", *(torch.compile(function) for function in functions), graph=True)

@@ -46,7 +46,7 @@ public abstract partial class NullGpuTest : IDisposable
         Assert.True(ExpectsProblems || problems.Count == 0, string.Join('\n', problems.Distinct().Take(10)));
     }
 
-    /// <summary>Returns one of the eight GPUs. The first call for a GPU tests it, and that needs values.</summary>
+    /// <summary>Returns one of the eight GPUs. The first call for a GPU tests it.</summary>
     protected static ComputeDevice Gpu(int number)
     {
         lock (_opening)
@@ -55,17 +55,11 @@ public abstract partial class NullGpuTest : IDisposable
         }
     }
 
-    /// <summary>Changes a setting until the test ends, such as <c>Set("mib", "100")</c> for NULLGPU_MIB.</summary>
-    protected static void Set(string name, string value)
-    {
-        // Without values, a GPU would fail its test.
-        for (var number = 0; name == "values" && number < _gpus.Length; number++)
-        {
-            _ = Gpu(number);
-        }
-
-        SetSetting(name, value);
-    }
+    /// <summary>
+    /// Changes a setting until the test ends, such as <c>Set("mib", "100")</c> for NULLGPU_MIB. Don't turn the values off: constants that DivCo
+    /// keeps on a GPU would stay zeros in later tests.
+    /// </summary>
+    protected static void Set(string name, string value) => SetSetting(name, value);
 
     /// <summary>Returns the totals of a GPU since the process started.</summary>
     internal static unsafe NullGpuCounters Counters(int gpu)

@@ -21,9 +21,6 @@ namespace {
 // With NULLGPU_VALUES=start, the first larger tensor ends the values. DivCo's start-up checks use only smaller ones.
 constexpr int64_t LargestTensorAtStart = 100;
 
-// True if the process measures time. Then threads stop calling this library as soon as the values end.
-const bool is_timed = nullgpu_values() != Values::All;
-
 bool has_tensors(const IValue &value) { return value.isTensorList() || value.isOptionalTensorList(); }
 
 // Calls a function for the tensors in an argument or a result.
@@ -236,7 +233,8 @@ Launched run_on_gpu(const c10::OperatorHandle &handle, c10::DispatchKeySet keys,
 }
 
 void run_on_gpu_and_cpu(const c10::OperatorHandle &handle, c10::DispatchKeySet keys, Stack *stack) {
-    if (is_timed && nullgpu_values() == Values::None) {
+    // Without values, the process measures time. So this thread stops coming here.
+    if (nullgpu_values() == Values::None) {
         c10::impl::tls_set_dispatch_key_included(DispatchKey::Fake, false);
     }
 

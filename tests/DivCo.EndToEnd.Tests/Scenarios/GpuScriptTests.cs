@@ -1,0 +1,85 @@
+using System.Text.Json;
+using DivCo.EndToEnd.Tests.Processes;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Runs every part of tests/gpu on null GPUs, so that nobody spends the time of a real GPU on a fault of the script.</summary>
+[Trait("speed", "long")]
+public sealed class GpuScriptTests
+{
+    [Theory]
+    [InlineData("ready")]
+    [InlineData("graphs")]
+    [InlineData("hashes")]
+    [InlineData("kernels")]
+    [InlineData("together")]
+    [InlineData("picture")]
+    public async Task A_part_passes_with_the_smallest_sizes(string part)
+    {
+        await using var scenario = CreateScenario();
+        await Run(scenario, part);
+        Assert.True(part != "graphs" || scenario.GpuLog.Events.Count(entry => entry.Kind == "captured") >= 3);
+    }
+
+    [Theory]
+    [InlineData("pace", "32-4-tf32")]
+    [InlineData("speed", "32-4-bf16")]
+    public async Task A_part_measures_divco_and_PyTorch(string part, string trial)
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["PYTHON"] = NullGpus.Python ?? "false";
+        scenario.Environment["TORCHDYNAMO_DISABLE"] = "1"; // a null GPU can't run compiled kernels
+        var numbers = (await Run(scenario, part)).GetProperty("numbers");
+        string[] names = NullGpus.Python is null
+            ? ["divco"]
+            : ["divco", "pytorch-eager", "pytorch-graph", "pytorch-compiled"];
+        Assert.All(names, name => Assert.True(numbers.GetProperty($"{name}-{trial}").GetDouble() > 0));
+    }
+
+    /// <summary>Uses the real sizes, for a small GPU and for an H200. Without values, they need no memory of the host.</summary>
+    [Theory]
+    [InlineData(8192)]
+    [InlineData(143_000)]
+    public async Task The_trials_that_run_out_of_memory_do_so_on_any_GPU(int mebibytes)
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["NULLGPU_MIB"] = $"{mebibytes}";
+        scenario.Environment["NULLGPU_VALUES"] = "start";
+        await Run(scenario, "failures");
+    }
+
+    [Fact]
+    public async Task The_command_for_the_sanitizer_passes()
+    {
+        await using var scenario = CreateScenario();
+        var standIn = scenario.Write(
+            "compute-sanitizer",
+            "#!/bin/bash\nwhile [[ $1 == --* ]]; do shift; done\nexec \"$@\"\n"
+        );
+        File.SetUnixFileMode(standIn, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        scenario.Environment["PATH"] = $"{scenario.Folder}:{scenario.Environment["PATH"]}";
+        await Run(scenario, "sanitizer");
+    }
+
+    private static Scenario CreateScenario()
+    {
+        Assert.SkipWhen(NullGpus.Missing is not null, NullGpus.Missing ?? "");
+        var scenario = new Scenario();
+        scenario.UseNullGpus(2);
+        scenario.Environment["GPU_RESULTS"] = scenario.Results;
+        return scenario;
+    }
+
+    /// <summary>Runs a part, checks that it has passed, and returns its JSON file.</summary>
+    private static async Task<JsonElement> Run(Scenario scenario, string part)
+    {
+        var script = scenario.Start("tests/gpu", Path.Combine(Installation.Repository, "tests/gpu"), ["--small", part]);
+        Assert.True(await script.WaitForExit(TimeSpan.FromMinutes(20)) == 0, $"{script}");
+        Assert.Empty(scenario.GpuLog.Problems);
+        var result = JsonSerializer.Deserialize<JsonElement>(
+            File.ReadAllText(Path.Combine(scenario.Results, $"{part}.json"))
+        );
+        Assert.Equal("passed", result.GetProperty("outcome").GetString());
+        return result;
+    }
+}
