@@ -254,6 +254,10 @@ internal static class CommandTree
             {
                 RestoreCommand.DryRun,
             }.WithAction(invoke, RestoreCommand.RunAsync),
+            new Command("cache", "Show or clear the prepared images that this machine keeps.")
+            {
+                CacheCommand.Clear,
+            }.WithAction(invoke, CacheCommand.RunAsync),
             new Command("completion", "Print a shell completion script. To load it: source <(divco completion bash)")
             {
                 Arguments.Shell,

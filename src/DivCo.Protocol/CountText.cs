@@ -9,6 +9,12 @@ public static class CountText
     public static string Format(long count, string noun) =>
         string.Create(CultureInfo.InvariantCulture, $"{count} {noun}{(count == 1 ? "" : "s")}");
 
+    /// <summary>Returns a size such as 13.8 GB or 250 MB.</summary>
+    public static string FormatBytes(long bytes) =>
+        bytes >= 1e9
+            ? string.Create(CultureInfo.InvariantCulture, $"{bytes / 1e9:0.#} GB")
+            : string.Create(CultureInfo.InvariantCulture, $"{Math.Ceiling(bytes / 1e6)} MB");
+
     /// <summary>Returns the form of a verb that fits a count: 1 image is, 2 images are.</summary>
     public static string Verb(long count, string singular, string plural) => count == 1 ? singular : plural;
 }

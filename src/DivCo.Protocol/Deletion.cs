@@ -34,6 +34,11 @@ public static partial class Deletion
                 true,
                 "a user deletes its sweep"
             ),
+            CachedPack { HasSource: true } => new(true, "its source files can make it again"),
+            CachedPack or WorkingFile when request.Path.EndsWith(".pack", StringComparison.Ordinal) => new(
+                false,
+                "it may be the only copy of its images"
+            ),
             WorkingFile file when CheckpointFile().IsMatch(file.Path) => new(false, "it's part of a checkpoint"),
             WorkingFile => new(true, "it has no results"),
             WorkingFolder folder when TemporaryName().IsMatch(Path.GetFileName(folder.Path)) => new(
@@ -121,6 +126,10 @@ public abstract record DeletionRequest(string Path);
 
 /// <summary>A file of divco's own bookkeeping: a lock, an unfinished write, an entry of a cache, or an old version of a record.</summary>
 public sealed record WorkingFile(string Path) : DeletionRequest(Path);
+
+/// <summary>A pack of images in the cache.</summary>
+/// <param name="HasSource">True if the files from which the pack was made still exist. Otherwise it's data, not cache.</param>
+public sealed record CachedPack(string Path, bool HasSource) : DeletionRequest(Path);
 
 /// <summary>A folder with a random name that divco created for work in progress.</summary>
 public sealed record WorkingFolder(string Path) : DeletionRequest(Path);

@@ -60,7 +60,9 @@ public sealed class PlanTests : IDisposable
             "json"
         );
         Assert.Equal((0, ""), (call.Code, call.Error));
-        Assert.Equal(Environment.ProcessorCount, (int)JsonNode.Parse(call.LastLine)!["devices"]!);
+        var plan = JsonNode.Parse(call.LastLine)!;
+        Assert.Equal(Environment.ProcessorCount, (int)plan["devices"]!);
+        Assert.Equal(0, (long)plan["cache_bytes"]!); // modes computes its images
     }
 
     [Theory]

@@ -32,6 +32,9 @@ spec:
                   fieldPath: metadata.name
             - name: DIVCO_SERVER_CONFIG
               value: /etc/divco/config/server.json
+            # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
+            - name: DIVCO_CACHE
+              value: /results/.cache
             - name: DIVCO_SERVER_NAME
               value: $(POD_NAME)
             - name: DIVCO_SERVER_ADVERTISE

@@ -39,6 +39,8 @@ internal sealed class Invocation(Terminal terminal)
 
         try
         {
+            // A server shows the progress in the status of its trials.
+            using var reading = arguments.CommandResult.Command is ServerCommand ? null : terminal.ShowReading(cancel);
             return await action(arguments, terminal, cancel);
         }
         catch (CommandException failure)

@@ -28,7 +28,7 @@ internal static class RunCommand
         }
 
         // Check the images even if the networks have errors, to show all errors at once.
-        var imageCheckCode = await ImageCheck.RunBrieflyAsync(written.Spec, terminal, cancel);
+        var (imageCheckCode, _) = await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true);
         if (given is not { } spec || imageCheckCode != ExitCode.Ok)
         {
             return ExitCode.Usage;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using DivCo.Protocol;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -58,6 +59,12 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
             Error.WriteLine(line);
         }
     }
+
+    /// <summary>Shows the progress of reading images until the result is disposed: in one line at a terminal, otherwise in a line every 10 s.</summary>
+    public ReadingScope ShowReading(CancellationToken cancel) =>
+        live && !System.Console.IsErrorRedirected
+            ? new(text => Error.Write($"\r{text}{EraseBelow}"), TimeSpan.FromSeconds(0.25), cancel)
+            : new(text => Error.Write($"{text}\n".TrimStart()), TimeSpan.FromSeconds(10), cancel);
 
     public void WriteError(string line) => RelayError($"{Prefix}{line}");
 

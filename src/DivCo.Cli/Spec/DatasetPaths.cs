@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Spec;
@@ -74,7 +75,7 @@ internal static class DatasetPaths
     /// <summary>Returns whether an image folder exists on this machine.</summary>
     /// <param name="path">A path that <see cref="Resolve(SweepSpec, string)"/> has resolved.</param>
     public static bool Exists(string path) =>
-        Path.IsPathRooted(path) ? Directory.Exists(path) : FindInDataRoot(path) is not null;
+        Path.IsPathRooted(path) ? DatasetCatalog.Exists(path) : FindInDataRoot(path) is not null;
 
     private static string Resolve(string path, string file)
     {
@@ -96,7 +97,7 @@ internal static class DatasetPaths
     private static string? Find(string path, string folder)
     {
         var beside = Path.GetFullPath(path, folder);
-        if (!Path.IsPathRooted(path) && Directory.Exists(beside) && beside != FindInDataRoot(path))
+        if (!Path.IsPathRooted(path) && DatasetCatalog.Exists(beside) && beside != FindInDataRoot(path))
         {
             return beside;
         }
@@ -107,7 +108,7 @@ internal static class DatasetPaths
     /// <summary>Returns the full path of a folder in DIVCO_DATA. Null if the folder doesn't exist.</summary>
     private static string? FindInDataRoot(string path) =>
         Environment.GetEnvironmentVariable("DIVCO_DATA") is { Length: > 0 } root
-        && Directory.Exists(Path.Combine(root, path))
+        && DatasetCatalog.Exists(Path.Combine(root, path))
             ? Path.GetFullPath(Path.Combine(root, path))
             : null;
 }

@@ -8,6 +8,9 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>All datasets that the trials of a sweep may use.</summary>
 internal static class SweepDatasets
 {
+    /// <summary>The maximum number of data set variants that are checked before a sweep begins.</summary>
+    public const int MaxChecked = 10_000;
+
     private static readonly string[] _fields =
     [
         "task",

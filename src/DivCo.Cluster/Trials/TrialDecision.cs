@@ -69,7 +69,7 @@ internal sealed record TrialDecision(TrialState State, string Reason)
     /// </summary>
     public bool EndsTurn { get; init; }
 
-    /// <summary>True if the trial can't continue until it gets devices.</summary>
+    /// <summary>True if the trial can't continue until it gets devices, or until its workers have read their images.</summary>
     public bool IsWaiting { get; init; }
 
     /// <summary>True if the trial waits because of a problem, which <see cref="Reason"/> names.</summary>

@@ -191,7 +191,8 @@ internal static class TrialLifecycle
             ? new(state, "")
             {
                 Dismiss = held.Devices,
-                WorkersSave = state is { Phase: TrialPhase.Stopped, Quorum.Phase: QuorumPhase.Halting },
+                WorkersSave =
+                    state is { Phase: TrialPhase.Stopped, Quorum.Phase: QuorumPhase.Halting or QuorumPhase.Syncing },
                 LeavesPool = true,
                 Done = state with { Lease = null },
             }
@@ -245,15 +246,20 @@ internal static class TrialLifecycle
             next = StopWaiting(next);
         }
 
+        if (next is { Phase: TrialPhase.Running, Order.Stop: true } && quorum.Reading is not null)
+        {
+            next = StopWaiting(next) with { Reason = "stopped on request while it read its images" };
+        }
+
         var isRequeued = next.Phase == TrialPhase.Queued;
-        return new(next, quorum.Reason == next.Reason ? "" : quorum.Reason)
+        return new(next, quorum.Reading ?? (quorum.Reason == next.Reason ? "" : quorum.Reason))
         {
             Dismiss = isRequeued ? state.Lease!.Devices : quorum.Release,
             LeavesPool = isRequeued,
             Commands = next.Phase == TrialPhase.Running ? quorum.Commands : [],
             Cause = quorum.Cause,
             Obstacle = quorum.Obstacle,
-            IsWaiting = quorum.IsShort,
+            IsWaiting = quorum.IsShort || quorum.Reading is not null,
         };
     }
 

@@ -21,7 +21,7 @@ public readonly record struct Augmentation(float CropX, float CropY, bool Flip)
 
     /// <summary>Mirrors an image horizontally, in place.</summary>
     /// <param name="rows">Rows of <paramref name="width"/> values, for any number of channels.</param>
-    internal static void Mirror(Span<float> rows, int width)
+    internal static void Mirror<T>(Span<T> rows, int width)
     {
         for (var row = 0; row < rows.Length; row += width)
         {

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
 
@@ -6,14 +7,14 @@ namespace DivCo.Training.Data;
 /// CIFAR-10 (Krizhevsky 2009): colour photographs in ten classes, 32 x 32, 50,000 for training and 10,000 for testing. This class reads the binary
 /// version, in which an image is one label byte, followed by 3 x 32 x 32 colour bytes.
 /// </summary>
-internal sealed class Cifar10 : LabelledImages
+internal static class Cifar10
 {
     public const string DatasetName = "cifar-10";
 
     private const string PublishedFolder = "cifar-10-batches-bin";
-    private const int Size = 32;
-    private const int Pixels = 3 * Size * Size;
-    private const int RecordBytes = 1 + Pixels;
+    private const string Fix =
+        $"Unpack cifar-10-binary.tar.gz and set DIVCO_DATA to the folder that holds {PublishedFolder}/ (or {DatasetName}/).";
+    private const int RecordBytes = 1 + (3 * 32 * 32);
     private const int RecordsPerFile = 10_000;
 
     /// <summary>SHA-256 of the files in the published cifar-10-binary.tar.gz.</summary>
@@ -32,123 +33,50 @@ internal sealed class Cifar10 : LabelledImages
         .. Enumerable.Range(1, 5).Select(number => $"data_batch_{number}.bin"),
     ];
     private static readonly string[] _test = ["test_batch.bin"];
+    private static readonly string[] _classes =
+    [
+        "airplane",
+        "automobile",
+        "bird",
+        "cat",
+        "deer",
+        "dog",
+        "frog",
+        "horse",
+        "ship",
+        "truck",
+    ];
 
-    private readonly byte[][] _files;
-    private readonly bool _flip;
-
-    private Cifar10(byte[][] files, bool flip)
+    /// <param name="sha256">Expected hash of each file, by file name. Null for the published files; tests pass the hashes of their own.</param>
+    /// <exception cref="DatasetException">The files are missing.</exception>
+    public static PublishedSource Find(DatasetRequest request, IReadOnlyDictionary<string, string>? sha256 = null)
     {
-        (_files, _flip) = (files, flip);
-        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        Array.ForEach(files, hash.AppendData);
-        Sha256 = Convert.ToHexStringLower(hash.GetHashAndReset());
-    }
-
-    public override string Name => DatasetName;
-
-    public override int Count => _files.Length * RecordsPerFile;
-
-    public override int Channels => 3;
-
-    public override int ImageSize => Size;
-
-    /// <summary>SHA-256 of the concatenated files.</summary>
-    public override string Sha256 { get; }
-
-    public override IReadOnlyList<string> ClassNames { get; } =
-    ["airplane", "automobile", "bird", "cat", "deer", "dog", "frog", "horse", "ship", "truck"];
-
-    /// <exception cref="DatasetException">
-    /// The files are missing or damaged, or the model's image size or number of channels doesn't fit the data set.
-    /// </exception>
-    public static Cifar10 Read(DatasetRequest request) => Read(request, _published);
-
-    /// <param name="sha256">Expected hash of each file, by file name. Tests pass the hashes of their own files.</param>
-    /// <inheritdoc cref="Read(DatasetRequest)"/>
-    internal static Cifar10 Read(DatasetRequest request, IReadOnlyDictionary<string, string> sha256)
-    {
-        if (request.ImageSize != Size)
-        {
-            throw new DatasetException(
-                $"model.image_size is {request.ImageSize}, but {DatasetName} has images of 32 x 32; allowed: 32. Set model.image_size: 32."
-            );
-        }
-
-        if (request.Channels != 3)
-        {
-            throw new DatasetException(
-                $"model.channels is {request.Channels}, but {DatasetName} is in colour; allowed: 3. Set model.channels: 3."
-            );
-        }
-
-        string[] names = request.Split == Split.Train ? _training : _test;
-        var folder = Folder(request.DataRoot, names);
-        return new Cifar10(
-            Array.ConvertAll(names, name => ReadFile(Path.Combine(folder, name), sha256[name])),
-            request.Flip
+        string[] folders = request.DataRoot is { } root
+            ? [Path.Combine(root, DatasetName), Path.Combine(root, PublishedFolder), root]
+            : [];
+        var files = Array.ConvertAll(request.Split == Split.Train ? _training : _test, name => new PublishedFile(
+            name,
+            RecordsPerFile * RecordBytes,
+            (sha256 ?? _published)[name],
+            Fix
+        ));
+        return new PublishedSource(
+            request,
+            PackDescription.For(DatasetKind.LabelledImages, _classes, channels: 3),
+            files.Length * RecordsPerFile,
+            PublishedFile.Find(DatasetName, folders, files),
+            contents => (Hash(contents), contents.SelectMany(Samples))
         );
     }
 
-    public override int Label(int index)
+    private static IEnumerable<(int Label, byte[] Levels)> Samples(byte[] file) =>
+        file.Chunk(RecordBytes).Select(record => ((int)record[0], record[1..]));
+
+    /// <summary>Returns the SHA-256 of the concatenated files.</summary>
+    private static string Hash(byte[][] contents)
     {
-        CheckIndex(index);
-        return Record(index)[0];
-    }
-
-    private protected override void Copy(int index, Augmentation augmentation, Span<float> chw)
-    {
-        PixelValues.Scale(Record(index)[1..], chw);
-        if (_flip && augmentation.Flip)
-        {
-            Augmentation.Mirror(chw, Size);
-        }
-    }
-
-    private ReadOnlySpan<byte> Record(int index) =>
-        _files[index / RecordsPerFile].AsSpan(index % RecordsPerFile * RecordBytes, RecordBytes);
-
-    private static string Folder(string? dataRoot, string[] names)
-    {
-        var fix =
-            $"Unpack cifar-10-binary.tar.gz and set DIVCO_DATA to the folder that holds {PublishedFolder}/ (or {DatasetName}/) with {string.Join(", ", names)}.";
-        string[] places = dataRoot is null
-            ? []
-            : [Path.Combine(dataRoot, DatasetName), Path.Combine(dataRoot, PublishedFolder), dataRoot];
-        return places.FirstOrDefault(place => names.All(name => File.Exists(Path.Combine(place, name))))
-            ?? throw new DatasetException(
-                places.Length == 0
-                    ? $"{DatasetName} was not found: DIVCO_DATA is not set. {fix}"
-                    : $"{DatasetName} was not found: looked for {string.Join(", ", names)} in {string.Join(" and ", places)}. {fix}"
-            );
-    }
-
-    private static byte[] ReadFile(string path, string expected)
-    {
-        const int FileBytes = RecordsPerFile * RecordBytes;
-        byte[] bytes;
-        try
-        {
-            using var file = File.OpenRead(path);
-            if (file.Length != FileBytes)
-            {
-                throw new DatasetException(
-                    $"{path} has the wrong size: expected {FileBytes} bytes, found {file.Length}. Unpack it again."
-                );
-            }
-
-            bytes = new byte[FileBytes];
-            file.ReadExactly(bytes);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new DatasetException($"{path} cannot be read: {e.Message} Unpack it again, or make it readable.", e);
-        }
-
-        var found = Convert.ToHexStringLower(SHA256.HashData(bytes));
-        return found == expected
-            ? bytes
-            : throw new DatasetException(
-                $"{path} is damaged: expected SHA-256 {expected}, found {found}. Unpack it again."
-            );
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        Array.ForEach(contents, hash.AppendData);
+        return Convert.ToHexStringLower(hash.GetHashAndReset());
     }
 }

@@ -1,5 +1,7 @@
+using System.Text.Json.Serialization;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
 
@@ -22,16 +24,23 @@ public abstract class Dataset
     public abstract string Sha256 { get; }
 
     /// <summary>Files that were skipped because they can't be used, each with the reason.</summary>
-    public virtual IReadOnlyList<string> Skipped => [];
+    public IReadOnlyList<string> Skipped => Packed?.Facts.Report?.Skipped ?? [];
 
     /// <summary>Settings with which the images were resized and cropped. Null for data sets that always have the model's size.</summary>
-    public virtual ImagePreparation? Preparation => null;
+    public ImagePreparation? Preparation =>
+        Packed?.Facts.Report is { } report ? new(Packed.Index.Rows[0].Width, report.Crop) : null;
+
+    /// <summary>Why images come from their files instead of a pack, which is slow. Null if none has. It can appear during training.</summary>
+    public string? Warning => Packed?.Warning;
 
     /// <summary>Number of values in one image: channels * size * size.</summary>
     public int ImageLength => Channels * ImageSize * ImageSize;
 
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
+
+    /// <summary>The stored images. Null for data sets that compute their images.</summary>
+    private protected virtual PackedImages? Packed => null;
 
     /// <summary>Casts this data set to the kind that a task needs.</summary>
     /// <exception cref="TrainingConfigException">The data set is of another kind. The message lists the data sets that fit the task.</exception>
@@ -118,6 +127,9 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
     /// <summary><c>dataset.direction</c> of an image-folder with pairs: true if image B of each pair is the input and image A the target.</summary>
     public bool IsReversed { get; init; }
 
+    /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
+    public string? Cache { get; init; }
+
     /// <summary>Creates the request for the data set of a trial.</summary>
     public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot)
     {
@@ -151,15 +163,18 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
         };
 }
 
-/// <summary>The kinds of data sets. Each task needs one of them.</summary>
+/// <summary>The kinds of data sets. Each task needs one of them. Packs store the JSON names.</summary>
 public enum DatasetKind
 {
     /// <summary><see cref="Data.LabelledImages"/>.</summary>
+    [JsonStringEnumMemberName("classes")]
     LabelledImages,
 
     /// <summary><see cref="Data.ImagePairs"/>.</summary>
+    [JsonStringEnumMemberName("pairs")]
     ImagePairs,
 
     /// <summary><see cref="Data.ImageDomains"/>.</summary>
+    [JsonStringEnumMemberName("domains")]
     ImageDomains,
 }

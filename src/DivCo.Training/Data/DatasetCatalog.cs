@@ -1,35 +1,54 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Rules;
 using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Data;
 
-/// <summary>Opens data sets by name. A process decodes each set only once, and all its devices share it.</summary>
+/// <summary>Opens data sets by name. All devices of a process share an open set.</summary>
 public static class DatasetCatalog
 {
     /// <summary>Environment variable with the folder of data sets, for <see cref="DatasetRequest.DataRoot"/>.</summary>
     public const string DataRootVariable = "DIVCO_DATA";
 
-    /// <summary>
-    /// Maximum size, in bytes, of the data sets that stay in memory for the next trial. The most recently used one always stays, whatever its size.
-    /// </summary>
-    private const long KeptBytes = 1L << 30;
+    /// <summary>Number of data sets that stay open for the next trial, although no trial uses them.</summary>
+    private const int MaxKept = 4;
 
     private static readonly ConcurrentDictionary<DatasetRequest, Opened> _opened = [];
-    private static readonly LinkedList<(DatasetRequest Request, Dataset Dataset)> _kept = [];
+    private static readonly List<Dataset> _kept = [];
 
     /// <summary>Names that <see cref="Open(DatasetRequest)"/> accepts.</summary>
-    public static IReadOnlyList<string> Names { get; } =
-    [
-        FashionMnist.DatasetName,
-        Modes.DatasetName,
-        Cifar10.DatasetName,
-        FashionEdges.DatasetName,
-        Fills.DatasetName,
-        FashionDomains.DatasetName,
-        ImageFolder.DatasetName,
-    ];
+    public static IReadOnlyList<string> Names { get; } = KnownDataset.Names(_ => true);
+
+    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder or a pack.</summary>
+    public static bool Exists(string path) =>
+        Directory.Exists(path) || (path.EndsWith(Pack.Ending, StringComparison.Ordinal) && File.Exists(path));
+
+    /// <summary>Returns the size of the packs that these data sets need in the cache, without reading images. Leaves out sets that are missing.</summary>
+    public static long CountCacheBytes(IEnumerable<DatasetRequest> requests)
+    {
+        Dictionary<string, long> packs = [];
+        foreach (var request in requests.Select(Normalise).Distinct())
+        {
+            try
+            {
+                if (FindSource(request) is CachedSource source)
+                {
+                    packs[source.Title] = source.Bytes;
+                }
+            }
+            catch (DatasetException)
+            {
+                // Opening the data set reports the error.
+            }
+        }
+
+        return packs.Values.Sum();
+    }
 
     /// <summary>Opens the training or test images of a trial.</summary>
     /// <exception cref="DatasetException">
@@ -65,9 +84,69 @@ public static class DatasetCatalog
     /// The data set is unknown, missing or damaged, or doesn't exist in the requested image size or number of channels. Errors aren't cached, so the
     /// caller can retry after fixing the cause.
     /// </exception>
-    public static Dataset Open(DatasetRequest request)
+    /// <exception cref="OperationCanceledException">A <see cref="ReadingScope"/> was cancelled. The next call continues the reading.</exception>
+    public static Dataset Open(DatasetRequest request) => Open(Normalise(request), Find);
+
+    /// <summary>
+    /// Opens a data set once for all devices. If several devices need it at the same time, one reads it and the others wait. The lock is per data
+    /// set, so a slow disk doesn't block trials that use other sets.
+    /// </summary>
+    /// <param name="find">Returns a text that changes with the data set's files, and a function that opens the set.</param>
+    internal static Dataset Open(
+        DatasetRequest key,
+        Func<DatasetRequest, (string Fingerprint, Func<Dataset> Open)> find
+    )
     {
-        var key = request with
+        var (opened, askedAt) = (_opened.GetOrAdd(key, _ => new Opened()), Stopwatch.GetTimestamp());
+        while (!opened.Gate.TryEnter(TimeSpan.FromMilliseconds(100)))
+        {
+            ReadingScope.Report(opened.Progress);
+        }
+
+        try
+        {
+            // Users may change images while a server runs. So check the files, unless another device has begun to since this call.
+            ReadingScope.Report("");
+            if (!opened.Dataset.TryGetTarget(out var dataset) || opened.CheckedAt < askedAt)
+            {
+                using var shared = new ReadingScope(text => opened.Progress = text, TimeSpan.Zero);
+                var began = Stopwatch.GetTimestamp();
+                var (fingerprint, open) = find(key);
+                dataset = dataset is not null && fingerprint == opened.Fingerprint ? dataset : open();
+                (opened.Fingerprint, opened.CheckedAt, opened.Dataset) = (fingerprint, began, new(dataset));
+            }
+
+            Keep(dataset);
+            return dataset;
+        }
+        finally
+        {
+            opened.Gate.Exit();
+        }
+    }
+
+    /// <exception cref="DatasetException">A built-in data set doesn't exist in this image size or number of channels.</exception>
+    internal static void CheckForm(string name, int imageSize, int channels)
+    {
+        if (KnownDataset.All.FirstOrDefault(set => set.Name == name)?.Form is { } form)
+        {
+            Require("model.image_size", imageSize, form.Size, form.WhySize);
+            Require("model.channels", channels, form.Channels, form.WhyChannels);
+        }
+
+        void Require(string field, int found, int allowed, string why)
+        {
+            if (found != allowed)
+            {
+                throw new DatasetException(
+                    $"{field} is {found}, which doesn't fit {name}: {why}; allowed: {allowed}. Set {field}: {allowed}."
+                );
+            }
+        }
+    }
+
+    private static DatasetRequest Normalise(DatasetRequest request) =>
+        request with
         {
             Kind = request.Name == ImageFolder.DatasetName ? request.Kind : null,
             DataRoot = string.IsNullOrEmpty(request.DataRoot)
@@ -75,101 +154,53 @@ public static class DatasetCatalog
                 : Path.TrimEndingDirectorySeparator(Path.GetFullPath(request.DataRoot)),
         };
 
-        return Open(key, Read);
-    }
-
-    /// <summary>
-    /// Opens a data set once for all devices. If several devices need it at the same time, one decodes it and the others wait. The lock is per data
-    /// set, so a slow disk doesn't block trials that use other sets.
-    /// </summary>
-    internal static Dataset Open(DatasetRequest key, Func<DatasetRequest, Dataset> read)
-    {
-        var opened = _opened.GetOrAdd(key, _ => new Opened());
-        lock (opened)
-        {
-            // Users may change the images of an image-folder while the server runs, so check whether the images have changed. Other data sets never
-            // change.
-            var fingerprint = key.Name == ImageFolder.DatasetName ? ImageFolder.Fingerprint(key) : null;
-            if (opened.Fingerprint != fingerprint || !opened.Dataset.TryGetTarget(out var dataset))
-            {
-                dataset = read(key);
-                (opened.Fingerprint, opened.Dataset) = (fingerprint, new WeakReference<Dataset>(dataset));
-            }
-
-            Keep(key, dataset);
-            return dataset;
-        }
-    }
-
-    /// <summary>
-    /// Keeps the most recently used sets in memory, up to <see cref="KeptBytes"/>. The garbage collector can free the others when no trial uses them
-    /// any more.
-    /// </summary>
-    private static void Keep(DatasetRequest request, Dataset dataset)
+    /// <summary>Keeps the most recently used sets open. The garbage collector can free the others when no trial uses them any more.</summary>
+    private static void Keep(Dataset dataset)
     {
         lock (_kept)
         {
-            foreach (var before in _kept.Where(kept => kept.Request == request).ToList())
-            {
-                _kept.Remove(before);
-            }
-
-            _kept.AddFirst((request, dataset));
-            var bytes = 0L;
-            foreach (var kept in _kept.ToList())
-            {
-                bytes += BytesOf(kept.Request, kept.Dataset);
-                if (bytes > KeptBytes && kept.Request != request)
-                {
-                    _kept.Remove(kept);
-                }
-            }
-        }
-
-        foreach (
-            var (gone, _) in _opened.Where(entry =>
-                entry.Key != request && !entry.Value.Dataset.TryGetTarget(out _) && entry.Value.Fingerprint is not null
-            )
-        )
-        {
-            _opened.TryRemove(gone, out _);
+            _kept.Remove(dataset);
+            _kept.Add(dataset);
+            _kept.RemoveRange(0, Math.Max(0, _kept.Count - MaxKept));
         }
     }
 
-    private static long BytesOf(DatasetRequest request, Dataset dataset)
-    {
-        var images = dataset switch
+    private static (string Fingerprint, Func<Dataset> Open) Find(DatasetRequest request) =>
+        FindSource(request) switch
         {
-            LabelledImages labelled => labelled.Count,
-            ImagePairs pairs => 2L * pairs.Count,
-            ImageDomains domains => (long)domains.CountA + domains.CountB,
-            _ => 0,
+            { } source => (source.Fingerprint, () => source.Open().ToDataset()),
+            _ when request.Name == Modes.DatasetName => ("", () =>
+                Modes.Create(request.ImageSize, request.Channels, request.Split)
+            ),
+            _ => ("", () => Fills.Create(request.ImageSize, request.Channels, request.Split)),
         };
-        long side = request.LoadSize ?? request.ImageSize;
-        return images * request.Channels * side * side;
-    }
 
-    private static Dataset Read(DatasetRequest request) =>
-        request.Name switch
+    /// <summary>Finds the files of a data set. Null for the synthetic sets, which compute their images.</summary>
+    private static IImageSource? FindSource(DatasetRequest request)
+    {
+        CheckForm(request.Name, request.ImageSize, request.Channels);
+        return request.Name switch
         {
-            FashionMnist.DatasetName => FashionMnist.Read(request),
-            FashionEdges.DatasetName => new FashionEdges(Photographs(request), request.Flip),
-            FashionDomains.DatasetName => new FashionDomains(Photographs(request), request.Flip),
-            Modes.DatasetName => Modes.Create(request.ImageSize, request.Channels, request.Split),
-            Fills.DatasetName => Fills.Create(request.ImageSize, request.Channels, request.Split),
-            Cifar10.DatasetName => Cifar10.Read(request),
-            ImageFolder.DatasetName => ImageFolder.Open(request),
+            FashionMnist.DatasetName or FashionMnist.EdgesName or FashionMnist.DomainsName => FashionMnist.Find(
+                request
+            ),
+            Cifar10.DatasetName => Cifar10.Find(request),
+            ImageFolder.DatasetName => ImageFolder.Find(request),
+            Modes.DatasetName or Fills.DatasetName => null,
             _ => throw new DatasetException($"dataset.name is \"{request.Name}\"; allowed: {string.Join(", ", Names)}"),
         };
+    }
 
-    /// <summary>Opens Fashion-MNIST, from whose images two other data sets are made.</summary>
-    private static FashionMnist Photographs(DatasetRequest request) =>
-        (FashionMnist)Open(request with { Name = FashionMnist.DatasetName, Flip = false });
-
-    /// <summary>Cache entry of a data set, and the lock that is held while it is opened.</summary>
+    /// <summary>An open data set, and the lock that is held while it is checked or opened.</summary>
     private sealed class Opened
     {
+        public Lock Gate { get; } = new();
+
+        public string Progress { get; set; } = "";
+
         public string? Fingerprint { get; set; }
+
+        public long CheckedAt { get; set; }
 
         public WeakReference<Dataset> Dataset { get; set; } = new(null!);
     }
@@ -178,21 +209,11 @@ public static class DatasetCatalog
 /// <summary>Matches tasks with data sets: each task needs one kind of data, and each data set holds one kind.</summary>
 public static class DatasetKinds
 {
-    private static readonly (string Name, DatasetKind Kind)[] _sets =
-    [
-        (FashionMnist.DatasetName, DatasetKind.LabelledImages),
-        (Modes.DatasetName, DatasetKind.LabelledImages),
-        (Cifar10.DatasetName, DatasetKind.LabelledImages),
-        (FashionEdges.DatasetName, DatasetKind.ImagePairs),
-        (Fills.DatasetName, DatasetKind.ImagePairs),
-        (FashionDomains.DatasetName, DatasetKind.ImageDomains),
-    ];
-
     /// <summary>
     /// Returns the names of the data sets that hold the given kind of data. <c>image-folder</c> is always included, because it can hold any kind.
     /// </summary>
     internal static IEnumerable<string> NamesOf(DatasetKind kind) =>
-        _sets.Where(set => set.Kind == kind).Select(set => set.Name).Append(ImageFolder.DatasetName);
+        KnownDataset.Names(set => set.Tasks.Contains(TaskOf(kind)));
 
     internal static DatasetKind KindOf<T>()
         where T : Dataset =>

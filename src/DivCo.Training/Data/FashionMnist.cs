@@ -1,207 +1,143 @@
-using System.Security.Cryptography;
-using System.Text;
+using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
 
 /// <summary>
 /// Fashion-MNIST (Xiao, Rasul, Vollgraf 2017): grey photographs of ten kinds of garment, 60,000 for training and 10,000 for testing. The
-/// images are 28 x 28, padded with background (-1) to 32 x 32.
+/// images are 28 x 28, padded with background (-1) to 32 x 32. Two more data sets are made from them.
 /// </summary>
-internal sealed class FashionMnist : LabelledImages
+internal static class FashionMnist
 {
     public const string DatasetName = "fashion-mnist";
-    public const int Sandal = 5;
-    public const int Sneaker = 7;
-    public const int Bag = 8;
-    public const int AnkleBoot = 9;
 
+    /// <summary>Pairs for the shoes and bags. The input is an edge map, and the target is the photograph from which it was computed.</summary>
+    public const string EdgesName = "edges-to-fashion";
+
+    /// <summary>Two domains: sneakers (A) and ankle boots (B).</summary>
+    public const string DomainsName = "sneakers-to-boots";
+
+    private const string SystemFolder = "/usr/share/datasets/fashion-mnist";
+    private const string Fix =
+        $"Install the Debian package dataset-fashion-mnist (apt-get install dataset-fashion-mnist), or set DIVCO_DATA to a folder that holds {DatasetName}/ with its files.";
     private const int Original = 28;
     private const int Padded = 32;
     private const int Margin = (Padded - Original) / 2;
 
-    private static readonly FashionMnistFiles _training = new(
+    // The files have the IDX format: a header, and then one byte for each pixel or label. Their hashes are checked, so the headers are skipped.
+    private const int ImagesHeader = 16,
+        LabelsHeader = 8;
+
+    private const int Sandal = 5,
+        Sneaker = 7,
+        Bag = 8,
+        AnkleBoot = 9;
+
+    private static readonly int[] _withEdges = [Sandal, Sneaker, Bag, AnkleBoot];
+    private static readonly string[] _classes =
+    [
+        "t-shirt",
+        "trouser",
+        "pullover",
+        "dress",
+        "coat",
+        "sandal",
+        "shirt",
+        "sneaker",
+        "bag",
+        "ankle boot",
+    ];
+
+    private static readonly PublishedFile[] _training = Files(
         "train",
         60_000,
         "c59f468a2f672dc815687fe0f83887768d799fd8a3f3276145d20f83aa44d888",
         "bad3541b69d912435c50bb6ba87bec294ff4f6a2e1246121d8633921760443d9"
     );
 
-    private static readonly FashionMnistFiles _test = new(
+    private static readonly PublishedFile[] _test = Files(
         "t10k",
         10_000,
         "5b4141f0afbad91edebe8549f8fcffe087ea10ca49f1dbef5c9a5cd8815ce37b",
         "0402a96d92fd2663957122ceb108a494c5af83dab82d92729df917d7dec38c34"
     );
 
-    private readonly ReadOnlyMemory<byte> _images;
-    private readonly ReadOnlyMemory<byte> _labels;
-
-    private FashionMnist(IdxFile images, IdxFile labels)
+    /// <summary>Finds the files of one of the three data sets: in DIVCO_DATA, or in the folder of the Debian package if that isn't set.</summary>
+    /// <exception cref="DatasetException">The files are missing.</exception>
+    public static PublishedSource Find(DatasetRequest request)
     {
-        (_images, _labels) = (images.Elements, labels.Elements);
-        Sha256 = Convert.ToHexStringLower(
-            SHA256.HashData(Encoding.ASCII.GetBytes($"images={images.Sha256}\nlabels={labels.Sha256}\n"))
-        );
-    }
-
-    public override string Name => DatasetName;
-
-    public override int Count => _labels.Length;
-
-    public override int Channels => 1;
-
-    public override int ImageSize => Padded;
-
-    public override string Sha256 { get; }
-
-    public override IReadOnlyList<string> ClassNames { get; } =
-    ["t-shirt", "trouser", "pullover", "dress", "coat", "sandal", "shirt", "sneaker", "bag", "ankle boot"];
-
-    /// <exception cref="DatasetException">
-    /// The files are missing or damaged, or the model's image size or number of channels doesn't fit the data set.
-    /// </exception>
-    public static FashionMnist Read(DatasetRequest request)
-    {
-        if (request.ImageSize != Padded)
+        string[] folders = request.DataRoot is { } root ? [Path.Combine(root, DatasetName), root] : [SystemFolder];
+        var files = PublishedFile.Find(DatasetName, folders, request.Split == Split.Train ? _training : _test);
+        var sha256 = Digest.Of($"images={files[0].Sha256}\nlabels={files[1].Sha256}\n");
+        return request.Name switch
         {
-            throw new DatasetException(
-                $"model.image_size is {request.ImageSize}, but {DatasetName} has images of {Padded} x {Padded}; allowed: {Padded}. Set model.image_size: {Padded}."
-            );
-        }
+            EdgesName => Create(
+                PackDescription.For(DatasetKind.ImagePairs, [], channels: 1),
+                _withEdges,
+                Digest.Of(
+                    $"{EdgesName}\nfashion-mnist={sha256}\nlabels={string.Join(',', _withEdges)}\nthreshold={SobelEdges.Threshold}\n"
+                ),
+                (_, photograph) => (0, WithEdges(photograph))
+            ),
+            DomainsName => Create(
+                PackDescription.For(DatasetKind.ImageDomains, ["sneakers", "ankle boots"], channels: 1),
+                [Sneaker, AnkleBoot],
+                Digest.Of($"{DomainsName}\nfashion-mnist={sha256}\n"),
+                (label, photograph) => (label == Sneaker ? 0 : 1, photograph)
+            ),
+            _ => Create(
+                PackDescription.For(DatasetKind.LabelledImages, _classes, channels: 1),
+                [.. Enumerable.Range(0, _classes.Length)],
+                sha256,
+                (label, photograph) => (label, photograph)
+            ),
+        };
 
-        if (request.Channels != 1)
-        {
-            throw new DatasetException(
-                $"model.channels is {request.Channels}, but {DatasetName} is grey; allowed: 1. Set model.channels: 1."
+        // All classes have the same number of images.
+        PublishedSource Create(
+            PackDescription description,
+            int[] labels,
+            Digest identity,
+            Func<int, byte[], (int, byte[])> toSample
+        ) =>
+            new(
+                request,
+                description,
+                (files[1].Bytes - LabelsHeader) / _classes.Length * labels.Length,
+                files,
+                contents =>
+                    (
+                        $"{identity}",
+                        from label in contents[1].Skip(LabelsHeader).Index()
+                        where labels.Contains(label.Item)
+                        select toSample(label.Item, Pad(contents[0], label.Index))
+                    )
             );
-        }
-
-        var (images, labels) = (request.Split == Split.Train ? _training : _test).Read(
-            request.DataRoot,
-            Original * Original
-        );
-        return new FashionMnist(images, labels);
     }
 
-    public override int Label(int index)
-    {
-        CheckIndex(index);
-        return _labels.Span[index];
-    }
+    private static PublishedFile[] Files(string prefix, int count, string imagesSha256, string labelsSha256) =>
+        [
+            new($"{prefix}-images-idx3-ubyte", ImagesHeader + (count * Original * Original), imagesSha256, Fix),
+            new($"{prefix}-labels-idx1-ubyte", LabelsHeader + count, labelsSha256, Fix),
+        ];
 
-    /// <summary>Returns the indices of all images of the given classes, in ascending order.</summary>
-    public int[] IndicesOf(params int[] labels) =>
-        [.. Enumerable.Range(0, Count).Where(index => labels.Contains(Label(index)))];
-
-    /// <summary>Copies the padded image as 32 * 32 grey levels, 0 to 255.</summary>
-    public void CopyLevels(int index, Span<byte> levels)
+    private static byte[] Pad(byte[] images, int index)
     {
-        levels.Clear();
+        var levels = new byte[Padded * Padded];
         for (var row = 0; row < Original; row++)
         {
-            _images
-                .Span.Slice(((index * Original) + row) * Original, Original)
-                .CopyTo(levels[(((row + Margin) * Padded) + Margin)..]);
+            images
+                .AsSpan(ImagesHeader + (((index * Original) + row) * Original), Original)
+                .CopyTo(levels.AsSpan(((row + Margin) * Padded) + Margin));
         }
+
+        return levels;
     }
 
-    private protected override void Copy(int index, Augmentation augmentation, Span<float> chw)
+    private static byte[] WithEdges(byte[] photograph)
     {
-        Span<byte> levels = stackalloc byte[Padded * Padded];
-        CopyLevels(index, levels);
-        PixelValues.Scale(levels, chw);
-    }
-}
-
-/// <summary>The two files of one split of Fashion-MNIST.</summary>
-/// <param name="prefix">Start of both file names.</param>
-internal sealed class FashionMnistFiles(string prefix, int images, string imagesSha256, string labelsSha256)
-{
-    private const string SystemFolder = "/usr/share/datasets/fashion-mnist";
-
-    private readonly string _imagesFile = $"{prefix}-images-idx3-ubyte";
-    private readonly string _labelsFile = $"{prefix}-labels-idx1-ubyte";
-
-    private string Fix =>
-        "Install the Debian package dataset-fashion-mnist (apt-get install dataset-fashion-mnist), or set DIVCO_DATA to a folder that holds "
-        + $"{FashionMnist.DatasetName}/{_imagesFile}[.gz] and {FashionMnist.DatasetName}/{_labelsFile}[.gz].";
-
-    /// <exception cref="DatasetException">A file is missing, unreadable or damaged. The message names the file and the fix.</exception>
-    public (IdxFile Images, IdxFile Labels) Read(string? dataRoot, int pixels)
-    {
-        var folder = Folder(dataRoot);
-        return (
-            IdxFile.Read(Path.Combine(folder, _imagesFile), 16 + ((long)images * pixels), imagesSha256, Fix),
-            IdxFile.Read(Path.Combine(folder, _labelsFile), 8 + images, labelsSha256, Fix)
-        );
-    }
-
-    /// <summary>
-    /// Finds the folder with both files: DIVCO_DATA, its subfolder fashion-mnist, or the folder of the Debian package if DIVCO_DATA isn't set.
-    /// </summary>
-    private string Folder(string? dataRoot)
-    {
-        string[] places = dataRoot is null
-            ? [SystemFolder]
-            : [Path.Combine(dataRoot, FashionMnist.DatasetName), dataRoot];
-        return places.FirstOrDefault(place => Has(place, _imagesFile) && Has(place, _labelsFile))
-            ?? throw new DatasetException(
-                $"{FashionMnist.DatasetName} was not found: looked for {_imagesFile}[.gz] and {_labelsFile}[.gz] in {string.Join(" and ", places)}. {Fix}"
-            );
-    }
-
-    private static bool Has(string folder, string file) =>
-        File.Exists(Path.Combine(folder, file)) || File.Exists(Path.Combine(folder, file + ".gz"));
-}
-
-/// <summary>
-/// Image pairs for the shoes and bags of Fashion-MNIST. The input is an edge map, and the target is the photograph from which it was computed.
-/// </summary>
-internal sealed class FashionEdges(FashionMnist photographs, bool flip) : ImagePairs
-{
-    public const string DatasetName = "edges-to-fashion";
-
-    private static readonly int[] _labels =
-    [
-        FashionMnist.Sandal,
-        FashionMnist.Sneaker,
-        FashionMnist.Bag,
-        FashionMnist.AnkleBoot,
-    ];
-
-    private readonly int[] _indices = photographs.IndicesOf(_labels);
-
-    public override string Name => DatasetName;
-
-    public override int Count => _indices.Length;
-
-    public override int Channels => 1;
-
-    public override int InputChannels => 1;
-
-    public override int ImageSize => photographs.ImageSize;
-
-    public override string Sha256 { get; } =
-        Convert.ToHexStringLower(
-            SHA256.HashData(
-                Encoding.ASCII.GetBytes(
-                    $"{DatasetName}\nfashion-mnist={photographs.Sha256}\nlabels={string.Join(',', _labels)}\nthreshold={SobelEdges.Threshold}\n"
-                )
-            )
-        );
-
-    private protected override void Copy(int index, Augmentation augmentation, Span<float> input, Span<float> target)
-    {
-        var size = ImageSize;
-        Span<byte> levels = stackalloc byte[size * size];
-        photographs.CopyLevels(_indices[index], levels);
-        SobelEdges.Draw(levels, size, input);
-        photographs.CopyImage(_indices[index], target);
-        if (flip && augmentation.Flip)
-        {
-            Augmentation.Mirror(input, size);
-            Augmentation.Mirror(target, size);
-        }
+        var edges = new byte[photograph.Length];
+        SobelEdges.Draw(photograph, Padded, edges);
+        return [.. edges, .. photograph];
     }
 }
 
@@ -216,8 +152,8 @@ internal static class SobelEdges
 
     /// <summary>Computes the edge map of an image.</summary>
     /// <param name="levels">size * size grey levels. Pixels beyond the border count as copies of the nearest pixel inside.</param>
-    /// <param name="edges">size * size values: 1 on an edge, -1 elsewhere.</param>
-    public static void Draw(ReadOnlySpan<byte> levels, int size, Span<float> edges)
+    /// <param name="edges">size * size levels: 255 on an edge, 0 elsewhere.</param>
+    public static void Draw(ReadOnlySpan<byte> levels, int size, Span<byte> edges)
     {
         for (var y = 0; y < size; y++)
         {
@@ -230,49 +166,11 @@ internal static class SobelEdges
                 var across =
                     above[right] + (2 * row[right]) + below[right] - above[left] - (2 * row[left]) - below[left];
                 var down = below[left] + (2 * below[x]) + below[right] - above[left] - (2 * above[x]) - above[right];
-                edges[(y * size) + x] = (across * across) + (down * down) >= Threshold * Threshold ? 1 : -1;
+                edges[(y * size) + x] = (byte)((across * across) + (down * down) >= Threshold * Threshold ? 255 : 0);
             }
         }
     }
 
     private static ReadOnlySpan<byte> Row(ReadOnlySpan<byte> levels, int y, int size) =>
         levels.Slice(Math.Clamp(y, 0, size - 1) * size, size);
-}
-
-/// <summary>Two domains of Fashion-MNIST: sneakers (A) and ankle boots (B).</summary>
-internal sealed class FashionDomains(FashionMnist photographs, bool flip) : ImageDomains
-{
-    public const string DatasetName = "sneakers-to-boots";
-
-    private readonly int[][] _indices =
-    [
-        photographs.IndicesOf(FashionMnist.Sneaker),
-        photographs.IndicesOf(FashionMnist.AnkleBoot),
-    ];
-
-    public override string Name => DatasetName;
-
-    public override int CountA => _indices[0].Length;
-
-    public override int CountB => _indices[1].Length;
-
-    public override IReadOnlyList<string> DomainNames { get; } = ["sneakers", "ankle boots"];
-
-    public override int Channels => 1;
-
-    public override int ImageSize => photographs.ImageSize;
-
-    public override string Sha256 { get; } =
-        Convert.ToHexStringLower(
-            SHA256.HashData(Encoding.ASCII.GetBytes($"{DatasetName}\nfashion-mnist={photographs.Sha256}\n"))
-        );
-
-    private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw)
-    {
-        photographs.CopyImage(_indices[domain][index], chw);
-        if (flip && augmentation.Flip)
-        {
-            Augmentation.Mirror(chw, ImageSize);
-        }
-    }
 }

@@ -61,16 +61,11 @@ public sealed class Fills : ImagePairs
 
     /// <summary>Creates the training or test pairs.</summary>
     /// <exception cref="DatasetException">The model's image size or number of channels doesn't fit the data set.</exception>
-    public static Fills Create(int imageSize, int channels, Split split) =>
-        imageSize != Size
-            ? throw new DatasetException(
-                $"model.image_size is {imageSize}, but {DatasetName} has images of {Size} x {Size}; allowed: {Size}. Set model.image_size: {Size}."
-            )
-        : channels != 1
-            ? throw new DatasetException(
-                $"model.channels is {channels}, but {DatasetName} is grey; allowed: 1. Set model.channels: 1."
-            )
-        : new Fills(split);
+    public static Fills Create(int imageSize, int channels, Split split)
+    {
+        DatasetCatalog.CheckForm(DatasetName, imageSize, channels);
+        return new Fills(split);
+    }
 
     /// <summary>Returns the index of the grey that fills a pair's target, in [0, <see cref="Greys"/>).</summary>
     /// <exception cref="IndexOutOfRangeException">There is no such pair.</exception>

@@ -1,23 +1,40 @@
+using System.Numerics;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
 namespace DivCo.Training.Data;
 
 /// <summary>Conversion of pixel levels, 0 to 255, to image values in [-1, 1].</summary>
 internal static class PixelValues
 {
-    // Exact at both ends: 0 becomes -1 and 255 becomes +1.
-    private static readonly float[] _scaled =
-    [
-        .. Enumerable.Range(0, 256).Select(value => (float)((value / 127.5) - 1)),
-    ];
+    private const float Middle = 127.5f;
 
+    /// <summary>Computes level / 127.5 - 1, correctly rounded: only the division rounds. So 0 becomes -1, and 255 becomes +1.</summary>
     /// <param name="levels">Values from 0 to 255.</param>
     /// <param name="values">Receives values in [-1, 1].</param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static void Scale(ReadOnlySpan<byte> levels, Span<float> values)
     {
-        for (var i = 0; i < levels.Length; i++)
+        var narrow = MemoryMarshal.Cast<byte, Vector<byte>>(levels);
+        var wide = MemoryMarshal.Cast<float, Vector<float>>(values);
+        for (var i = 0; i < narrow.Length; i++)
         {
-            values[i] = _scaled[levels[i]];
+            Vector.Widen(narrow[i], out var low, out var high);
+            wide[4 * i] = Scale(Vector.WidenLower(low));
+            wide[(4 * i) + 1] = Scale(Vector.WidenUpper(low));
+            wide[(4 * i) + 2] = Scale(Vector.WidenLower(high));
+            wide[(4 * i) + 3] = Scale(Vector.WidenUpper(high));
+        }
+
+        for (var i = narrow.Length * Vector<byte>.Count; i < levels.Length; i++)
+        {
+            values[i] = (levels[i] - Middle) / Middle;
         }
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector<float> Scale(Vector<uint> levels) =>
+        (Vector.ConvertToSingle(Vector.AsVectorInt32(levels)) - new Vector<float>(Middle)) / Middle;
 }
 
 /// <summary>A decoded image.</summary>
@@ -73,7 +90,8 @@ internal sealed record Pixels(int Width, int Height, int Channels, byte[] Levels
         var plane = Width * Height;
         if (Channels == 1)
         {
-            return new Pixels(Width, Height, channels, [.. Levels, .. Levels, .. Levels]);
+            var only = Levels.AsSpan(0, plane);
+            return new Pixels(Width, Height, channels, [.. only, .. only, .. only]);
         }
 
         var grey = new byte[plane];

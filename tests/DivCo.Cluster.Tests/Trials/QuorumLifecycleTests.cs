@@ -399,6 +399,48 @@ public sealed class QuorumLifecycleTests
         Assert.Equal(QuorumCause.Refused, refused.Cause);
     }
 
+    [Theory]
+    [InlineData(QuorumPhase.Running, 1)]
+    [InlineData(QuorumPhase.Syncing, 2)]
+    public void Reading_images_times_out_only_if_it_does_not_advance(QuorumPhase phase, int workers)
+    {
+        Device[] members = [.. new[] { _a, _b }.Take(workers)];
+        var state = Running(members) with { Phase = phase };
+        for (var minute = 1; minute <= 100; minute++)
+        {
+            var decision = After(minute, $"{minute} of 100");
+            Assert.Equal((4u, $"{minute} of 100"), (decision.State.Epoch, decision.Reading));
+            state = decision.State;
+        }
+
+        Assert.Same(state, After(103, reading: null).State); // time to create the networks
+        Assert.Equal(QuorumCause.SyncTimeout, After(106, reading: null).Cause);
+        Assert.Equal(QuorumCause.SyncTimeout, After(106, "100 of 100").Cause);
+
+        QuorumDecision After(int minutes, string? reading)
+        {
+            var report = Says(QuorumMemberPhase.Syncing, 4) with { Reading = reading };
+            return Next(
+                state,
+                Sees(members, _now.AddMinutes(minutes), [.. members.Select(member => (member, report))])
+            );
+        }
+    }
+
+    [Theory]
+    [InlineData("", null)]
+    [InlineData("3 of 7", null)]
+    [InlineData(null, "Join")]
+    public void A_worker_joins_only_after_it_has_read_its_images(string? reading, string? cause)
+    {
+        var joiner = Says(QuorumMemberPhase.Idle, 0) with { Reading = reading };
+        var decision = Next(
+            Running(_a),
+            Sees([_a, _b], _now.AddMinutes(1), (_a, Says(QuorumMemberPhase.Running, 4)), (_b, joiner))
+        );
+        Assert.Equal((cause, null), (decision.Cause?.ToString(), decision.Reading));
+    }
+
     private static QuorumDecision Next(QuorumState state, QuorumView view, QuorumSize? size = null) =>
         QuorumLifecycle.Next(state, view, size ?? new QuorumSize(1, 3), QuorumTimeouts.Default);
 

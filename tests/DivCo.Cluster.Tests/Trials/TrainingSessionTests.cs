@@ -93,7 +93,7 @@ public sealed class TrainingSessionTests
 
         public void Notify() { }
 
-        public void Preload() { }
+        public void Preload(CancellationToken cancel) { }
 
         public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit) => new MemoryStream();
 

@@ -287,6 +287,7 @@ public sealed class TrialLifecycleTests
 
     [Theory]
     [InlineData(QuorumPhase.Halting, true)]
+    [InlineData(QuorumPhase.Syncing, true)]
     [InlineData(QuorumPhase.Finished, false)]
     public void Workers_save_their_state_if_a_trial_stops_without_a_quorum(QuorumPhase phase, bool save)
     {
@@ -311,6 +312,31 @@ public sealed class TrialLifecycleTests
             state,
             TrialLifecycle.ApplyQuorum(state, new QuorumDecision(state.Quorum, [], [], "trains on"), null)
         );
+    }
+
+    [Fact]
+    public void A_trial_shows_the_reading_of_a_worker_and_stops_without_waiting_for_it()
+    {
+        var state = Running();
+        state = state with { Quorum = state.Quorum with { Members = _lease.Devices, Source = QuorumSource.Beginning } };
+        var report = new QuorumReport("1", 1, QuorumMemberPhase.Syncing, null, false, null, "") { Reading = "3 of 7" };
+        var reports = new Dictionary<string, ReceivedReport> { ["a/cpu0"] = new(report, default) };
+        var quorum = new QuorumView(
+            _lease.Devices,
+            new HashSet<string>(),
+            reports,
+            QuorumSource.Beginning,
+            false,
+            default
+        );
+        var view = new TrialView(_lease, "", quorum, default);
+
+        var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
+        Assert.Equal(new TrialStatus("3 of 7", "3 of 7"), TrialStatus.Create(decision.State, decision, null, ""));
+        Assert.Equal(TrialPhase.Running, decision.State.Phase);
+
+        var stopping = state with { Order = state.Order! with { Stop = true } };
+        Assert.Equal(TrialPhase.Stopped, TrialLifecycle.Next(stopping, view, QuorumTimeouts.Default).State.Phase);
     }
 
     private static TrialState Running() =>

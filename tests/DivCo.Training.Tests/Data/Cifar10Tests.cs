@@ -33,6 +33,7 @@ public sealed class Cifar10Tests : IDisposable
     {
         var images = Read(flip: false);
         Assert.Equal((10_000, 10, 3, "frog"), (images.Count, images.Classes, images.Channels, images.ClassNames[6]));
+        Assert.Equal(Hash, images.Sha256);
         var image = new float[3072];
         foreach (var index in new[] { 0, 17, 9_999 })
         {
@@ -86,11 +87,15 @@ public sealed class Cifar10Tests : IDisposable
 
     private string Hash => Convert.ToHexStringLower(SHA256.HashData(_file));
 
-    private Cifar10 Read(bool flip) =>
-        Cifar10.Read(
-            new DatasetRequest("cifar-10", Split.Test, 32, 3, _folder) { Flip = flip },
-            new Dictionary<string, string> { ["test_batch.bin"] = Hash }
-        );
+    private LabelledImages Read(bool flip) =>
+        (LabelledImages)
+            Cifar10
+                .Find(
+                    new DatasetRequest("cifar-10", Split.Test, 32, 3, _folder) { Flip = flip },
+                    new Dictionary<string, string> { ["test_batch.bin"] = Hash }
+                )
+                .Open()
+                .ToDataset();
 
     private string Refusal(Split split) =>
         Assert.Throws<DatasetException>(() => DatasetCatalog.Open("cifar-10", split, 32, 3, _folder)).Message;

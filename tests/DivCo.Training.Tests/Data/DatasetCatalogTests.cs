@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Tests.Data;
@@ -9,41 +10,61 @@ public sealed class DatasetCatalogTests
     private static readonly TimeSpan _soon = TimeSpan.FromSeconds(30);
 
     [Fact]
-    public async Task A_data_set_that_does_not_respond_blocks_only_its_own_trials()
+    public async Task A_data_set_that_does_not_respond_blocks_only_its_own_trials_which_see_its_progress()
     {
         using var answers = new ManualResetEventSlim();
         using var asked = new ManualResetEventSlim();
-        var hung = Task.Run(() => DatasetCatalog.Open(Request("hung"), _ =>
+        var hung = Task.Run(() => Open("hung", () =>
             {
+                ReadingScope.Report("3 of 7");
                 asked.Set();
                 answers.Wait(TestContext.Current.CancellationToken);
                 return new Images();
             }));
         Assert.True(asked.Wait(_soon, TestContext.Current.CancellationToken));
         Assert.NotNull(
-            await Task.Run(() => DatasetCatalog.Open(Request("other"), _ => new Images()))
+            await Task.Run(() => Open("other", () => new Images()))
                 .WaitAsync(_soon, TestContext.Current.CancellationToken)
         );
+
+        using var cancel = new CancellationTokenSource();
+        var shown = new List<string>();
+        using (
+            new ReadingScope(
+                text =>
+                {
+                    shown.Add(text);
+                    cancel.Cancel();
+                },
+                TimeSpan.Zero,
+                cancel.Token
+            )
+        )
+        {
+            Assert.Throws<OperationCanceledException>(() => Open("hung", () => new Images()));
+        }
+
+        Assert.Equal(["3 of 7", ""], shown);
         Assert.False(hung.IsCompleted);
         answers.Set();
         await hung;
     }
 
-    /// <summary>Each data set counts as 300 MB, and a server keeps up to 1 GiB of data sets.</summary>
     [Fact]
-    public void Used_data_sets_stay_and_unused_ones_are_evicted_over_the_budget()
+    public void Used_data_sets_stay_and_unused_ones_are_evicted()
     {
-        var used = DatasetCatalog.Open(Request("used"), _ => new Images());
+        var used = Open("used", () => new Images());
         var unused = Enumerable.Range(0, 12).Select(i => Reference($"unused-{i}")).ToList();
         GC.Collect();
         GC.WaitForPendingFinalizers();
-        Assert.InRange(unused.Count(set => set.TryGetTarget(out _)), 1, 4);
-        Assert.Same(used, DatasetCatalog.Open(Request("used"), _ => throw new InvalidOperationException("read again")));
+        Assert.InRange(unused.Count(set => set.TryGetTarget(out _)), 0, 4);
+        Assert.Same(used, Open("used", () => throw new InvalidOperationException("read again")));
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private static WeakReference<Dataset> Reference(string name) =>
-        new(DatasetCatalog.Open(Request(name), _ => new Images()));
+    private static WeakReference<Dataset> Reference(string name) => new(Open(name, () => new Images()));
+
+    private static Dataset Open(string name, Func<Dataset> open) => DatasetCatalog.Open(Request(name), _ => ("", open));
 
     private static DatasetRequest Request(string name) => new($"test-{name}", Split.Train, 1000, 3, null);
 

@@ -93,6 +93,31 @@ public sealed class FashionPairsTests
         }
     }
 
+    /// <summary>Checkpoints and sweeps record these hashes, and refuse to continue with others.</summary>
+    [Theory]
+    [InlineData("fashion-mnist", "38664f41834370051801082d3b0d52881e96ada1dbf4e1808b34cfe4ace67868")]
+    [InlineData("edges-to-fashion", "4b383b29f05179477db69be4fb3bc65bab48a4bb822a92fad0ec08fd89bdc87e")]
+    [InlineData("sneakers-to-boots", "3f147ba4411008f405071dfa5c0fd512cd484e86975e8d0a37a19621b90b3dff")]
+    public void The_identity_of_a_set_never_changes(string name, string sha256)
+    {
+        var request = new DatasetRequest(name, Split.Train, Size, 1, DataRoot.OfFashionMnist());
+        Assert.Equal(sha256, DatasetCatalog.Open(request).Sha256);
+    }
+
+    [Fact]
+    public void Without_a_cache_a_set_has_the_same_images()
+    {
+        var request = new DatasetRequest("sneakers-to-boots", Split.Test, Size, 1, DataRoot.OfFashionMnist());
+        var (packed, plain) = (new float[1024], new float[1024]);
+        ((ImageDomains)DatasetCatalog.Open(request)).CopyB(999, Augmentation.None, packed);
+        ((ImageDomains)DatasetCatalog.Open(request with { Cache = "/proc/cache" })).CopyB(
+            999,
+            Augmentation.None,
+            plain
+        );
+        Assert.Equal(packed, plain);
+    }
+
     [Fact]
     public void A_task_that_gets_another_kind_of_set_names_the_field_and_those_it_can_have()
     {

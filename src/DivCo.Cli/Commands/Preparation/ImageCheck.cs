@@ -10,13 +10,10 @@ namespace DivCo.Cli.Commands;
 
 /// <summary>
 /// Checks the images of a sweep on this machine, and prints their number, their sizes and the files that are left out. <c>divco validate</c> and
-/// <c>divco run</c> use this class, so they accept the same images.
+/// <c>divco run</c> use this class, so they accept the same images. It leaves their packs in the cache, where the servers find them.
 /// </summary>
 internal static class ImageCheck
 {
-    /// <summary>Time limit for the check in <c>divco run</c>. After that, the servers start, and check the remaining images themselves.</summary>
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
-
     private static readonly string[] _fields =
     [
         "task",
@@ -95,23 +92,6 @@ internal static class ImageCheck
         }
 
         return (code, found);
-    }
-
-    /// <summary>Checks the images for <c>divco run</c>. After 30 s, stops and reports success, because the servers check all images anyway.</summary>
-    public static async Task<ExitCode> RunBrieflyAsync(SweepSpec spec, Terminal terminal, CancellationToken cancel)
-    {
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        timeout.CancelAfter(_timeout);
-        try
-        {
-            var (code, _) = await RunAsync(spec, terminal, timeout.Token, withNamed: true);
-            return code;
-        }
-        catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
-        {
-            terminal.WriteInfo("checking all images takes too long; the servers will check the rest");
-            return ExitCode.Ok;
-        }
     }
 
     /// <summary>

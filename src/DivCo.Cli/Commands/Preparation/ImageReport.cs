@@ -31,7 +31,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
         CheckBatch(trial, training);
         var (test, missing) = InspectTestImages(trial, training, needsTest);
         var text = new FolderReportText(trial);
-        var warnings = FolderReportText.FindWarnings(training);
+        string[] warnings = [.. FolderReportText.FindWarnings(training).Append(images.Warning).OfType<string>()];
         return new ImageReport(
             PlainResult.ToJson(
                 new

@@ -6,9 +6,11 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using Grpc.Core;
 
@@ -59,7 +61,7 @@ internal static class PlanCommand
         }
 
         var advice = await LocalMachine.RecommendAsync(spec, terminal, cancel);
-        Show(SweepCost.Estimate(spec, devices, cost), measured, advice, terminal);
+        Show(SweepCost.Estimate(spec, devices, cost), measured, CountCacheBytes(spec), advice, terminal);
         if (
             !terminal.Json
             && SpeedAdvice.Instructions is { } instructions
@@ -75,6 +77,7 @@ internal static class PlanCommand
     private static void Show(
         SweepCost plan,
         StepMeasurement? measured,
+        long? cacheBytes,
         IReadOnlyList<SpeedAdvice> advice,
         Terminal terminal
     )
@@ -92,6 +95,7 @@ internal static class PlanCommand
                     ["device_hours"] = plan.DeviceTime.TotalHours,
                     ["memory_bytes"] = measured?.MemoryBytes,
                     ["disk_bytes"] = measured?.CheckpointBytes * plan.Checkpoints,
+                    ["cache_bytes"] = cacheBytes,
                     ["grounds"] = new JsonArray([.. plan.Explanations.Select(ground => JsonValue.Create(ground))]),
                     ["recommended"] = ValidateCommand.AdviceToJson(advice),
                 }
@@ -110,6 +114,7 @@ internal static class PlanCommand
         terminal.Out.WriteLine(
             $"  disk         {FormatSize(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints"
         );
+        terminal.Out.WriteLine($"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}");
         foreach (var ground in plan.Explanations)
         {
             terminal.Out.WriteLine($"{ground}");
@@ -187,8 +192,18 @@ internal static class PlanCommand
         }
     }
 
-    private static string FormatSize(long? bytes) =>
-        bytes is not { } known ? "unknown"
-        : known >= 1e9 ? string.Create(CultureInfo.InvariantCulture, $"{known / 1e9:0.#} GB")
-        : string.Create(CultureInfo.InvariantCulture, $"{known / 1e6:0} MB");
+    /// <summary>Returns the size of the packs for all images and sizes that the search can choose. Null if a size comes from a range.</summary>
+    private static long? CountCacheBytes(SweepSpec spec)
+    {
+        var training = SweepDatasets
+            .List(spec, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable))
+            .Take(SweepDatasets.MaxChecked)
+            .ToList();
+        var test = training
+            .Where(_ => spec.Trial.Evaluation is not null)
+            .Select(set => set with { Split = Split.Test });
+        return training.Count == 0 ? null : DatasetCatalog.CountCacheBytes(training.Concat(test));
+    }
+
+    private static string FormatSize(long? bytes) => bytes is { } known ? CountText.FormatBytes(known) : "unknown";
 }

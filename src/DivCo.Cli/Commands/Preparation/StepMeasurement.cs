@@ -92,7 +92,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             $"a step takes {seconds:G3} s, measured just now over {steps - Warmup} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included"
         );
         return new StepMeasurement(
-            new TrialCost(seconds, explanation),
+            new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
             slot.Gpu is { } gpu ? Nvml.Read(gpu.Id)?.UsedBytes : PeakMemory(),
             written?.Manifest.Files.Values.Sum(file => file.Bytes)
         );

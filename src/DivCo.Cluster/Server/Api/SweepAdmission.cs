@@ -13,9 +13,6 @@ namespace DivCo.Cluster.Server;
 /// <summary>The checks that a sweep must pass before it gets new trials, whether by submit, add or extend.</summary>
 internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
 {
-    /// <summary>The maximum number of data set variants that are checked before a sweep begins.</summary>
-    private const int MaxDatasets = 10_000;
-
     /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
     private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
 
@@ -92,18 +89,18 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         // The files don't depend on the image size, so check each folder only once, in the variant with the strictest requirements.
         var sets = SweepDatasets
             .List(spec, options.DataRoot)
-            .Take(MaxDatasets)
+            .Take(SweepDatasets.MaxChecked)
             .OrderBy(set => (set.LoadSize ?? set.ImageSize) - set.ImageSize)
             .DistinctBy(set => (set.Name, set.Path, set.Kind, set.Channels, set.Path is null ? set.ImageSize : 0));
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(call);
-        timeout.CancelAfter(_checkTimeout);
+        using var timeout = new CancellationTokenSource();
         var ended = timeout.Token;
         try
         {
             await Task.Run(
                     () =>
                     {
-                        foreach (var request in sets.TakeWhile(_ => !ended.IsCancellationRequested))
+                        using var reading = new ReadingScope(_ => { }, _checkTimeout, ended); // the trials continue the pack
+                        foreach (var request in sets)
                         {
                             record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
                         }
@@ -113,6 +110,10 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
                 .WaitAsync(_checkTimeout, time, call);
         }
         catch (TimeoutException) { }
+        finally
+        {
+            await timeout.CancelAsync();
+        }
     }
 
     /// <summary>

@@ -31,7 +31,7 @@ internal sealed class DatasetPlaces(string sweepFolder)
             var old = replaced.Find(place => place.Given == path)
                 ?? replaced.Find(place =>
                     spec.Trial.Dataset?.Path == path
-                    || (LastName(place.Name) == LastName(path) && !Directory.Exists(place.Given))
+                    || (LastName(place.Name) == LastName(path) && !DatasetCatalog.Exists(place.Given))
                 );
             if (old is not null)
             {
@@ -85,7 +85,7 @@ internal sealed class DatasetPlaces(string sweepFolder)
         [
             .. new[] { place.Given, withSweep, name }
                 .Distinct()
-                .Where(path => Directory.Exists(Path.Combine(dataRoot ?? "", path)))
+                .Where(path => DatasetCatalog.Exists(Path.Combine(dataRoot ?? "", path)))
                 .DefaultIfEmpty(place.Given),
         ];
     }

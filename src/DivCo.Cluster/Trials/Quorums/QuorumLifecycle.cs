@@ -13,6 +13,26 @@ internal static class QuorumLifecycle
     /// <summary>Returns the next decision. If there is nothing to save, its state is the same object as <paramref name="state"/>.</summary>
     public static QuorumDecision Next(QuorumState state, QuorumView view, QuorumSize wanted, QuorumTimeouts timeouts)
     {
+        if (FindReading(state, view, timeouts) is not { } reading)
+        {
+            return Decide(state, view, wanted, timeouts);
+        }
+
+        // Reading images can take hours. As long as it advances, the timeouts start again, but rarely, because that needs a write.
+        var hasAdvanced = reading != state.Reading && view.Now - state.Since > timeouts.Sync / 5;
+        state = hasAdvanced ? state with { Since = view.Now, Reading = reading } : state;
+        return Decide(state, view, wanted, timeouts) with { Reading = reading };
+    }
+
+    /// <summary>Returns the progress of a worker that the quorum waits for, and that still reads its images. Null if there is none.</summary>
+    private static string? FindReading(QuorumState state, QuorumView view, QuorumTimeouts timeouts) =>
+        (state.Phase == QuorumPhase.Halting ? state.Candidates : state.Members)
+            .Select(view.FindReport)
+            .FirstOrDefault(seen => seen is { Report.Reading.Length: > 0 } && view.Now - seen.At <= timeouts.Silence)
+            ?.Report.Reading;
+
+    private static QuorumDecision Decide(QuorumState state, QuorumView view, QuorumSize wanted, QuorumTimeouts timeouts)
+    {
         if (FindNewestReport(view) is { } newer && newer.Report.Promised > state.Epoch)
         {
             // A worker knows a later quorum epoch than this trial's record. Either another silo leads this
@@ -181,7 +201,7 @@ internal static class QuorumLifecycle
             }
         }
 
-        // 3. Let members leave if enough workers remain, and let new workers join.
+        // 3. Let members leave if enough workers remain, and let new workers join once they have read their images.
         var others = view.GetPresentDevices()
             .Where(device => state.Members.All(member => member.Id != device.Id))
             .ToList();
@@ -196,7 +216,9 @@ internal static class QuorumLifecycle
             return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leaving)} leaves");
         }
 
-        if (joining.Count > 0 && state.Members.Count < wanted.Max && view.Now - state.Since >= timeouts.Settle)
+        var canJoin =
+            joining.Count > 0 && joining.TrueForAll(device => view.FindReport(device)!.Report.Reading is null);
+        if (canJoin && state.Members.Count < wanted.Max && view.Now - state.Since >= timeouts.Settle)
         {
             return Begin(QuorumCause.Join, state, view, $"{QuorumFormation.ListIds(joining)} joins");
         }
@@ -299,6 +321,9 @@ internal sealed record QuorumDecision(
     /// Why workers can't write their output, for example because the disk is full. Training pauses until they can. Null if there is no such problem.
     /// </summary>
     public Obstacle? Obstacle { get; init; }
+
+    /// <summary>Progress of the reading of images that the quorum waits for. Null if it waits for none.</summary>
+    public string? Reading { get; init; }
 
     /// <summary>True if fewer devices can take part than the trial needs, so that it waits for more.</summary>
     public bool IsShort { get; init; }

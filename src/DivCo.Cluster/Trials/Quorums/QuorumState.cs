@@ -43,6 +43,9 @@ public sealed record QuorumState
     /// <summary>Time at which this phase began. It's used only for timeouts, which decide when to continue without a worker.</summary>
     public DateTimeOffset Since { get; init; }
 
+    /// <summary>A worker's progress in reading images, when it last moved <see cref="Since"/>. Null if none has.</summary>
+    public string? Reading { get; init; }
+
     /// <summary>The reason for this phase, as shown to users.</summary>
     public string Reason { get; init; } = "";
 }

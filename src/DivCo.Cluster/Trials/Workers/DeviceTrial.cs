@@ -50,9 +50,17 @@ internal sealed class DeviceTrial(
 
     public Obstacle? Obstacle => _output.Obstacle is { } text ? new Obstacle(text) : null;
 
-    public string? Warning => _graphFailure is { } reason ? $"trains without CUDA graphs: {reason}" : null;
+    public string? Warning =>
+        (_graphFailure, _replica?.Dataset.Warning) switch
+        {
+            ({ } reason, _) => $"trains without CUDA graphs: {reason}",
+            (_, { } reason) => $"gets its images slowly: {reason}",
+            _ => null,
+        };
 
     public long Updates => _replica?.Updates ?? 0;
+
+    public string? Reading { get; private set; } = "";
 
     public void Notify() => ReportSender.Notify(grains, ticket.TrialId);
 
@@ -60,11 +68,11 @@ internal sealed class DeviceTrial(
     /// Loads the data set and creates the networks early, while the trial's other workers may
     /// still be training. Otherwise, they would have to wait for this when the worker joins them.
     /// </summary>
-    public void Preload()
+    public void Preload(CancellationToken cancel)
     {
         try
         {
-            GetOrCreateReplica();
+            GetOrCreateReplica(cancel);
         }
         catch (Exception e)
         {
@@ -97,7 +105,7 @@ internal sealed class DeviceTrial(
             {
                 QuorumAction.Train => Train(assignment, stopRequested, abort),
                 QuorumAction.Receive => Receive(assignment.Source, assignment.Epoch, abort),
-                _ => Load(assignment.Source),
+                _ => Load(assignment.Source, abort),
             };
         }
         catch (OperationCanceledException) when (abort.IsCancellationRequested)
@@ -334,7 +342,7 @@ internal sealed class DeviceTrial(
 
     private DeviceExit Receive(QuorumSource source, uint epoch, CancellationToken abort)
     {
-        var replica = GetOrCreateReplica();
+        var replica = GetOrCreateReplica(abort);
         var member = source.Member!;
         using var state = hub.FetchState(
             ticket.TrialId,
@@ -362,9 +370,9 @@ internal sealed class DeviceTrial(
         return new DeviceExit(QuorumExit.Received, _held, $"received {source}");
     }
 
-    private DeviceExit Load(QuorumSource source)
+    private DeviceExit Load(QuorumSource source, CancellationToken abort)
     {
-        var replica = GetOrCreateReplica();
+        var replica = GetOrCreateReplica(abort);
         if (source.Checkpoint is { } checkpoint)
         {
             replica.Load(_checkpoints, checkpoint.Name, ticket.TrialHash);
@@ -378,12 +386,17 @@ internal sealed class DeviceTrial(
         return new DeviceExit(QuorumExit.Received, _held, $"ready to train from {source}");
     }
 
-    private TrainingReplica GetOrCreateReplica()
+    private TrainingReplica GetOrCreateReplica(CancellationToken cancel)
     {
         if (_replica is null)
         {
             var config = TrainingConfig.Parse(ticket.Trial, options.NetworkFile);
-            var dataset = _data.Open(config, Split.Train);
+            var dataset = OpenImages(config, cancel);
+            if (dataset.Warning is { } warning)
+            {
+                log.LogWarning("{Trial} gets its images slowly: {Warning}", ticket.TrialId, warning);
+            }
+
             if (dataset.Skipped is { Count: > 0 } skipped)
             {
                 log.LogWarning(
@@ -394,11 +407,26 @@ internal sealed class DeviceTrial(
                 );
             }
 
-            ReadEvaluation(config);
             _replica = new TrainingReplica(config, dataset, device);
         }
 
         return _replica;
+    }
+
+    /// <summary>Opens the training images and the test images, and returns the training images.</summary>
+    private Dataset OpenImages(TrainingConfig config, CancellationToken cancel)
+    {
+        try
+        {
+            using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
+            var dataset = _data.Open(config, Split.Train);
+            ReadEvaluation(config);
+            return dataset;
+        }
+        finally
+        {
+            Reading = null;
+        }
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>

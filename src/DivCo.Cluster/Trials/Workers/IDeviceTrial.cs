@@ -20,13 +20,16 @@ internal interface IDeviceTrial : IDisposable
     /// </summary>
     long Updates { get; }
 
+    /// <inheritdoc cref="QuorumReport.Reading"/>
+    string? Reading => null;
+
     /// <summary>
     /// Notifies the trial's grain that something changed. The grain then polls its workers immediately, not only at its next regular poll.
     /// </summary>
     void Notify();
 
     /// <summary>Loads the data set and creates the networks before the first action needs them.</summary>
-    void Preload();
+    void Preload(CancellationToken cancel);
 
     /// <summary>
     /// Lets other workers of the trial copy this worker's state, if they are new or behind. They may copy it until the caller disposes the result.

@@ -50,7 +50,7 @@ internal sealed class SimulatedTrial(
 
     public void Notify() => ReportSender.Notify(grains, ticket.TrialId);
 
-    public void Preload() { }
+    public void Preload(CancellationToken cancel) { }
 
     /// <summary>Does nothing, because simulated steps cost no work.</summary>
     public void Save() { }

@@ -29,6 +29,9 @@ internal sealed class TrainingSession : IDisposable
     private CancellationTokenSource _abort = new();
     private QuorumParticipant _participant;
 
+    /// <summary>Cancelled when the present trial loses the device.</summary>
+    private CancellationTokenSource _preload = new();
+
     /// <summary>The trial that owns the device. Null if the device is free.</summary>
     private IDeviceTrial? _trial;
 
@@ -101,6 +104,7 @@ internal sealed class TrainingSession : IDisposable
                 Obstacle = _trial!.Obstacle,
                 Warning = _trial.Warning,
                 Updates = _trial.Updates,
+                Reading = _trial.Reading,
             };
         }
     }
@@ -151,6 +155,7 @@ internal sealed class TrainingSession : IDisposable
         lock (_gate)
         {
             _abort.Cancel();
+            _preload.Cancel();
             _actions.CompleteAdding();
         }
 
@@ -203,8 +208,9 @@ internal sealed class TrainingSession : IDisposable
             }
         }
 
-        _trial = _open(ticket);
-        _actions.Add(_trial.Preload);
+        (_trial, _preload) = (_open(ticket), new CancellationTokenSource());
+        var (trial, cancel) = (_trial, _preload.Token);
+        _actions.Add(() => trial.Preload(cancel));
         _free = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _participant = CreateParticipant(ticket);
         return true;
@@ -244,6 +250,7 @@ internal sealed class TrainingSession : IDisposable
     /// <summary>Frees the device now. If the thread is busy, only cancels its action; the device is freed after the thread has stopped.</summary>
     private void FreeDevice()
     {
+        _preload.Cancel();
         _isBeingFreed = _participant.HasThread;
         if (_isBeingFreed)
         {

@@ -1,3 +1,9 @@
+using System.Buffers;
+using System.Drawing;
+using System.Numerics;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>
@@ -8,61 +14,121 @@ namespace DivCo.Training.Data.Folders;
 internal static class BicubicResize
 {
     private const int Precision = 22;
+    private const int Half = 1 << (Precision - 1);
     private const double Radius = 2;
 
     /// <summary>Resizes all channels of <paramref name="image"/> to [channels, size, size].</summary>
-    public static byte[] ToSquare(Pixels image, int size)
+    /// <param name="window">The part of the image to resize. Null for all of it.</param>
+    public static byte[] ToSquare(Pixels image, int size, Rectangle? window = null)
     {
-        if (image.Width == size && image.Height == size)
+        var part = window ?? new Rectangle(0, 0, image.Width, image.Height);
+        if (part.Width == size && part.Height == size)
         {
-            return image.Levels;
+            return image.Window(part.X, part.Y, size, size).Levels[..(image.Channels * size * size)];
         }
 
-        var (across, down) = (Kernel(image.Width, size), Kernel(image.Height, size));
-        var narrow = new byte[image.Channels * image.Height * size];
-        for (var row = 0; row < image.Channels * image.Height; row++)
-        {
-            Apply(across, image.Levels.AsSpan(row * image.Width), 1, narrow.AsSpan(row * size), 1);
-        }
-
+        var (across, down) = (Kernel(part.Width, size), Kernel(part.Height, size));
+        var narrow = ArrayPool<byte>.Shared.Rent((part.Height * size) + Vector<byte>.Count);
         var square = new byte[image.Channels * size * size];
         for (var channel = 0; channel < image.Channels; channel++)
         {
-            for (var column = 0; column < size; column++)
+            var corner = image.Levels.AsSpan((((channel * image.Height) + part.Y) * image.Width) + part.X);
+            ResizeRows(corner, image.Width, part.Size, across, narrow);
+            for (var y = 0; y < size; y++)
             {
-                Apply(
-                    down,
-                    narrow.AsSpan((channel * image.Height * size) + column),
-                    size,
-                    square.AsSpan((channel * size * size) + column),
-                    size
+                BlendRows(
+                    narrow.AsSpan(down[y].First * size),
+                    down[y].Weights,
+                    square.AsSpan(((channel * size) + y) * size, size)
                 );
             }
         }
 
+        ArrayPool<byte>.Shared.Return(narrow);
         return square;
     }
 
-    private static void Apply(
+    /// <summary>Resizes several rows at a time, each in one lane of the vectors.</summary>
+    /// <param name="stride">Distance between the starts of two rows.</param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private static void ResizeRows(
+        ReadOnlySpan<byte> rows,
+        int stride,
+        Size extent,
         (int First, int[] Weights)[] kernel,
-        ReadOnlySpan<byte> source,
-        int sourceStep,
-        Span<byte> result,
-        int resultStep
+        Span<byte> result
     )
     {
-        for (var i = 0; i < kernel.Length; i++)
+        Span<Vector<int>> columns = new Vector<int>[extent.Width];
+        Span<Vector<uint>> resized = new Vector<uint>[kernel.Length];
+        var given = MemoryMarshal.Cast<Vector<int>, int>(columns);
+        var levels = MemoryMarshal.Cast<Vector<uint>, uint>(resized);
+        for (var top = 0; top < extent.Height; top += Vector<int>.Count)
         {
-            var (first, weights) = kernel[i];
-            var sum = 1 << (Precision - 1);
-            for (var j = 0; j < weights.Length; j++)
+            var lanes = Math.Min(Vector<int>.Count, extent.Height - top);
+            for (var lane = 0; lane < lanes; lane++)
             {
-                sum += source[(first + j) * sourceStep] * weights[j];
+                var row = rows.Slice((top + lane) * stride, extent.Width);
+                for (var x = 0; x < row.Length; x++)
+                {
+                    given[(x * Vector<int>.Count) + lane] = row[x];
+                }
             }
 
-            result[i * resultStep] = (byte)Math.Clamp(sum >> Precision, 0, 255);
+            for (var x = 0; x < kernel.Length; x++)
+            {
+                var (sum, weights) = (new Vector<int>(Half), kernel[x].Weights);
+                var taps = columns.Slice(kernel[x].First, weights.Length);
+                for (var j = 0; j < weights.Length; j++)
+                {
+                    sum += taps[j] * weights[j];
+                }
+
+                resized[x] = ToLevels(sum);
+            }
+
+            for (var lane = 0; lane < lanes; lane++)
+            {
+                var row = result.Slice((top + lane) * kernel.Length, kernel.Length);
+                for (var x = 0; x < row.Length; x++)
+                {
+                    row[x] = (byte)levels[(x * Vector<int>.Count) + lane];
+                }
+            }
         }
     }
+
+    /// <summary>Computes a row as the weighted sum of the first rows of <paramref name="rows"/>, which must be followed by a vector of padding.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private static void BlendRows(ReadOnlySpan<byte> rows, int[] weights, Span<byte> result)
+    {
+        Span<byte> levels = stackalloc byte[Vector<byte>.Count];
+        for (var x = 0; x < result.Length; x += levels.Length)
+        {
+            Vector<int> a = new(Half),
+                b = a,
+                c = a,
+                d = a;
+            for (var y = 0; y < weights.Length; y++)
+            {
+                Vector.Widen(new Vector<byte>(rows[((y * result.Length) + x)..]), out var low, out var high);
+                var weight = new Vector<int>(weights[y]);
+                a += Vector.AsVectorInt32(Vector.WidenLower(low)) * weight;
+                b += Vector.AsVectorInt32(Vector.WidenUpper(low)) * weight;
+                c += Vector.AsVectorInt32(Vector.WidenLower(high)) * weight;
+                d += Vector.AsVectorInt32(Vector.WidenUpper(high)) * weight;
+            }
+
+            Vector
+                .Narrow(Vector.Narrow(ToLevels(a), ToLevels(b)), Vector.Narrow(ToLevels(c), ToLevels(d)))
+                .CopyTo(levels);
+            levels[..Math.Min(levels.Length, result.Length - x)].CopyTo(result[x..]);
+        }
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector<uint> ToLevels(Vector<int> sums) =>
+        Vector.AsVectorUInt32(Vector.Clamp(sums >> Precision, Vector<int>.Zero, new Vector<int>(255)));
 
     /// <summary>
     /// Returns the source pixels that contribute to each pixel of the result: the position of the first one, and the weights of all of them in order.

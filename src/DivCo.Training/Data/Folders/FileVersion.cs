@@ -9,6 +9,7 @@ namespace DivCo.Training.Data.Folders;
 [StructLayout(LayoutKind.Explicit, Size = 256)]
 internal readonly partial record struct FileVersion(
     [field: FieldOffset(136)] ulong Device,
+    [field: FieldOffset(28)] ushort Mode,
     [field: FieldOffset(32)] ulong Inode,
     [field: FieldOffset(40)] long Length,
     [field: FieldOffset(96)] long ChangedSeconds,
@@ -20,9 +21,16 @@ internal readonly partial record struct FileVersion(
     private const int CurrentFolder = -100;
     private const uint BasicFields = 0x7FF;
 
+    /// <summary>True for a regular file, and false for folders, pipes, sockets and devices.</summary>
+    public bool IsFile => (Mode & 0xF000) == 0x8000;
+
     /// <summary>Returns the version of a path's target, following links. All members are 0 if there is no target.</summary>
     public static FileVersion Of(string path) =>
         Status(CurrentFolder, path, flags: 0, BasicFields, out var version) == 0 ? version : default;
+
+    /// <summary>Returns a text that is the same on all machines that mount the file. So it leaves out the device.</summary>
+    public override string ToString() =>
+        $"{Inode} {Length} {ChangedSeconds}.{ChangedNanoseconds} {ModifiedSeconds}.{ModifiedNanoseconds}";
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(int folder, string path, int flags, uint wanted, out FileVersion version);

@@ -52,9 +52,7 @@ internal sealed class FolderTree(string path)
                 folder => FileKinds.IsSystemFolder(System.IO.Path.GetFileName(folder)),
                 folder => new FolderTree(folder)
             );
-            return files.Length <= ImageLimits.MaxFiles || files.Count(FileKinds.IsImage) <= ImageLimits.MaxFiles
-                ? new Names(files, [.. all[false]], [.. all[true]], Fault: null)
-                : new Names([], [], [], $"has more than {ImageLimits.MaxFiles} images; use fewer");
+            return new Names(files, [.. all[false]], [.. all[true]], Fault: null);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

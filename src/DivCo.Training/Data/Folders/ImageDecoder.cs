@@ -1,3 +1,7 @@
+using System.Buffers;
+using System.Drawing;
+using System.Numerics;
+using System.Runtime.InteropServices;
 using System.Text;
 using SkiaSharp;
 
@@ -10,8 +14,9 @@ namespace DivCo.Training.Data.Folders;
 /// </summary>
 internal static class ImageDecoder
 {
+    /// <param name="pool">Provides the array of levels, which may then be longer than the image. Null for a new array.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
-    public static Pixels Decode(byte[] file)
+    public static Pixels Decode(byte[] file, ArrayPool<byte>? pool = null)
     {
         using var data = SKData.CreateCopy(file);
         using var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
@@ -38,7 +43,7 @@ internal static class ImageDecoder
         using var bitmap = new SKBitmap(new SKImageInfo(width, height, SKColorType.Rgba8888, SKAlphaType.Unpremul));
         var result = codec.GetPixels(bitmap.Info, bitmap.GetPixels());
         return result == SKCodecResult.Success
-            ? Planes(bitmap.GetPixelSpan(), bitmap.RowBytes, width, height, channels, codec.EncodedOrigin) with
+            ? Planes(bitmap.GetPixelSpan(), width, height, channels, codec.EncodedOrigin, pool) with
             {
                 IsAnimated = codec.FrameCount > 1,
             }
@@ -97,45 +102,90 @@ internal static class ImageDecoder
 
     /// <summary>Converts RGBA pixels to one plane for each channel, and rotates or mirrors the image as its EXIF orientation says.</summary>
     private static Pixels Planes(
-        ReadOnlySpan<byte> rgba,
-        int rowBytes,
+        Span<byte> rgba,
         int width,
         int height,
         int channels,
-        SKEncodedOrigin origin
+        SKEncodedOrigin origin,
+        ArrayPool<byte>? pool
     )
     {
-        var levels = new byte[channels * width * height];
-        var (right, down) = (4, rowBytes);
-        var (lastColumn, lastRow) = (4 * (width - 1), rowBytes * (height - 1));
-        var (first, across, along) = origin switch
+        const uint Opaque = 0xFF000000;
+        var pixels = MemoryMarshal.Cast<byte, uint>(rgba);
+        var onWhite = pixels.ContainsAnyInRange(0u, Opaque - 1) && LayOnWhite(rgba, channels);
+        if (origin != SKEncodedOrigin.TopLeft)
         {
-            SKEncodedOrigin.TopRight => (lastColumn, -right, down),
-            SKEncodedOrigin.BottomRight => (lastColumn + lastRow, -right, -down),
-            SKEncodedOrigin.BottomLeft => (lastRow, right, -down),
-            SKEncodedOrigin.LeftTop => (0, down, right),
-            SKEncodedOrigin.RightTop => (lastRow, -down, right),
-            SKEncodedOrigin.RightBottom => (lastColumn + lastRow, -down, -right),
-            SKEncodedOrigin.LeftBottom => (lastColumn, down, -right),
-            _ => (0, right, down),
-        };
-        (width, height) = IsRotated(origin) ? (height, width) : (width, height);
-        var onWhite = false;
+            pixels = TurnUpright(pixels, width, height, origin);
+            (width, height) = IsRotated(origin) ? (height, width) : (width, height);
+        }
+
+        var levels = pool?.Rent(channels * pixels.Length) ?? new byte[channels * pixels.Length];
         for (var channel = 0; channel < channels; channel++)
         {
-            for (var y = 0; y < height; y++)
-            {
-                for (var x = 0; x < width; x++)
-                {
-                    var pixel = rgba.Slice(first + (x * across) + (y * along), 4);
-                    var level = OnWhite(pixel[channel], alpha: pixel[3]);
-                    levels[(((channel * height) + y) * width) + x] = level;
-                    onWhite |= level != pixel[channel];
-                }
-            }
+            CopyChannel(pixels, 8 * channel, levels.AsSpan(channel * pixels.Length, pixels.Length));
         }
 
         return new Pixels(width, height, channels, levels) { OnWhite = onWhite };
+    }
+
+    private static void CopyChannel(ReadOnlySpan<uint> pixels, int shift, Span<byte> plane)
+    {
+        var vectors = MemoryMarshal.Cast<uint, Vector<uint>>(pixels);
+        var narrow = MemoryMarshal.Cast<byte, Vector<byte>>(plane);
+        for (var i = 0; i < narrow.Length; i++)
+        {
+            var four = vectors.Slice(4 * i, 4);
+            narrow[i] = Vector.Narrow(
+                Vector.Narrow(four[0] >> shift, four[1] >> shift),
+                Vector.Narrow(four[2] >> shift, four[3] >> shift)
+            );
+        }
+
+        for (var i = narrow.Length * Vector<byte>.Count; i < plane.Length; i++)
+        {
+            plane[i] = (byte)(pixels[i] >> shift);
+        }
+    }
+
+    private static uint[] TurnUpright(ReadOnlySpan<uint> pixels, int width, int height, SKEncodedOrigin origin)
+    {
+        var (lastColumn, lastRow) = (width - 1, width * (height - 1));
+        var (first, across, along) = origin switch
+        {
+            SKEncodedOrigin.TopRight => (lastColumn, -1, width),
+            SKEncodedOrigin.BottomRight => (lastColumn + lastRow, -1, -width),
+            SKEncodedOrigin.BottomLeft => (lastRow, 1, -width),
+            SKEncodedOrigin.LeftTop => (0, width, 1),
+            SKEncodedOrigin.RightTop => (lastRow, -width, 1),
+            SKEncodedOrigin.RightBottom => (lastColumn + lastRow, -width, -1),
+            SKEncodedOrigin.LeftBottom => (lastColumn, width, -1),
+            _ => (0, 1, width),
+        };
+        var (upright, columns) = (new uint[pixels.Length], IsRotated(origin) ? height : width);
+        for (var i = 0; i < upright.Length; i++)
+        {
+            var (y, x) = Math.DivRem(i, columns);
+            upright[i] = pixels[first + (x * across) + (y * along)];
+        }
+
+        return upright;
+    }
+
+    /// <summary>Blends the first channels of all pixels with white. Returns true if that changes a level.</summary>
+    private static bool LayOnWhite(Span<byte> rgba, int channels)
+    {
+        var isChanged = false;
+        for (var pixel = 0; pixel < rgba.Length; pixel += 4)
+        {
+            foreach (ref var level in rgba.Slice(pixel, channels))
+            {
+                var blended = OnWhite(level, alpha: rgba[pixel + 3]);
+                isChanged |= blended != level;
+                level = blended;
+            }
+        }
+
+        return isChanged;
     }
 
     /// <summary>Blends one channel of a pixel with white, because the hidden colours of transparent pixels are usually noise.</summary>
@@ -150,58 +200,41 @@ internal static class ImageDecoder
 /// <summary>Settings that turn the files of a folder into images for a model.</summary>
 /// <param name="Parts">Number of images side by side in one file: 2 for a pair in one file, otherwise 1.</param>
 /// <param name="Crop">True to use the centre square of each image. False to resize the whole image to a square, which can distort it.</param>
-internal sealed record ImageForm(int Parts, int Channels, int LoadSize, int ImageSize, bool Flip, bool Crop)
+internal sealed record ImageForm(int Parts, int Channels, int LoadSize, bool Crop)
 {
-    public ImagePreparation Preparation => new(LoadSize, Crop);
-
-    /// <summary>Number of files for one image or pair: 2 if inputs and targets are in separate folders, otherwise 1.</summary>
-    public int Files { get; init; } = 1;
-
-    /// <summary>Number of bytes of one image or pair after resizing.</summary>
-    public long Bytes => (long)Files * Parts * Channels * LoadSize * LoadSize;
-
-    /// <summary>Checks that the image can be split into <see cref="Parts"/> of the same width.</summary>
+    /// <summary>Returns the resized image: [parts, channels, load size, load size].</summary>
     /// <exception cref="InvalidDataException">The width isn't divisible by the number of parts.</exception>
-    public void CheckParts(Pixels image)
+    public byte[] Resize(Pixels image)
     {
-        if (image.Width % Parts != 0)
+        var (width, rest) = Math.DivRem(image.Width, Parts);
+        if (rest != 0)
         {
             throw new InvalidDataException(
                 $"is not a pair A|B: {image.Width} x {image.Height} can't be split into two images of the same width"
             );
         }
-    }
 
-    /// <summary>Returns the resized image: [parts, channels, load size, load size].</summary>
-    public byte[] Resize(Pixels image)
-    {
-        var width = image.Width / Parts;
-        return Parts == 1
-            ? Square(image)
-            :
-            [
-                .. Enumerable
-                    .Range(0, Parts)
-                    .SelectMany(part => Square(image.Window(part * width, 0, width, image.Height))),
-            ];
-    }
+        image = image.WithChannels(Channels);
+        return Parts == 1 ? Square(0) : [.. Square(0), .. Square(width)];
 
-    private byte[] Square(Pixels part) =>
-        BicubicResize.ToSquare((Crop ? part.MiddleSquare() : part).WithChannels(Channels), LoadSize);
+        byte[] Square(int left)
+        {
+            var side = Math.Min(width, image.Height);
+            var middle = new Rectangle(left + ((width - side) / 2), (image.Height - side) / 2, side, side);
+            return BicubicResize.ToSquare(image, LoadSize, Crop ? middle : new Rectangle(left, 0, width, image.Height));
+        }
+    }
 }
 
 /// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
 internal static class ImageLimits
 {
-    public const int MaxFiles = 1_000_000;
+    /// <summary>Most images or pairs in one split of a data set. The rows of their pack still have less than 2 GiB.</summary>
+    public const int MaxImages = 30_000_000;
+
     public const int MaxFileBytes = 64 << 20;
     public const int MaxSide = 16_384;
     public const int MaxPixels = 64 << 20;
-
-    /// <summary>
-    /// Largest data set, in bytes after resizing, that stays in memory. Images of larger sets are decoded again whenever they are read.
-    /// </summary>
-    public const long MaxBytesInMemory = 2L << 30;
 
     /// <summary>
     /// Unusable files are skipped if they are at most one in this many files. If there are more, the user has probably chosen the wrong folder, and

@@ -1,72 +1,82 @@
-using System.Security.Cryptography;
+using System.Buffers;
+using System.IO.Hashing;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data.Folders;
 
-/// <summary>
-/// Scanner for folders of images. It reads, hashes and decodes every file once, so that all problems are reported together before training. The
-/// result doesn't depend on the number of threads.
-/// </summary>
+/// <summary>Reading, hashing and decoding of image files.</summary>
 internal static class ImageScan
 {
-    /// <summary>Scans the images of a data set.</summary>
-    /// <param name="root">The data set's folder. File names in the result are relative to this folder.</param>
-    /// <param name="parts">The images of each class or domain.</param>
-    /// <param name="keep">
-    /// True to keep the resized images in memory, unless they need more than <see cref="ImageLimits.MaxBytesInMemory"/>. False to only check the
-    /// files.
-    /// </param>
-    /// <returns>The usable images of each class or domain, in order, and all unusable images.</returns>
-    /// <exception cref="DatasetException">
-    /// Too many files are unusable, or a class or domain has no usable file. The message names some of the unusable files.
-    /// </exception>
-    public static (ImageGroup[] Groups, ScannedImage[] Skipped) Open(
-        string root,
-        IReadOnlyList<FolderPart> parts,
-        ImageForm form,
-        bool keep = true
-    )
+    /// <summary>Processes files on all cores, reports the progress, and returns the results in order.</summary>
+    /// <param name="activity">Start of the progress report, such as "reading images".</param>
+    /// <param name="perCore">Number of files for each core between two reports. Their results are in memory at the same time.</param>
+    public static IEnumerable<T> InParallel<T>(string activity, int count, int perCore, Func<int, T> process)
     {
-        var all = parts.SelectMany(part => part.Files).ToList();
-        keep &= all.Count * form.Bytes <= ImageLimits.MaxBytesInMemory;
-        var images = new ScannedImage[all.Count];
-        Parallel.For(0, all.Count, Threads, i => images[i] = ScannedImage.Scan(root, all[i], form, keep));
-        var ends = parts.Select((_, i) => parts.Take(i + 1).Sum(part => part.Files.Count));
-        var groups = parts
-            .Zip(ends, (part, end) =>
-                new ImageGroup(form, [.. images[(end - part.Files.Count)..end].Where(image => image.Fault is null)])
-            )
-            .ToArray();
-        ScannedImage[] faulty = [.. images.Where(image => image.Fault is not null)];
-        return
-            faulty.Length <= Math.Max(1, all.Count / ImageLimits.FilesPerSkipped)
-            && groups.All(group => group.Count > 0)
-            ? (groups, faulty)
-            : throw new DatasetException(
-                $"dataset.path: {root}: {faulty.Length} of {all.Count} {(all.Count == 1 ? "file" : "files")} cannot be used (repair, convert or remove them): {Named(faulty)}"
-            );
+        var threads = new ParallelOptions { MaxDegreeOfParallelism = Environment.ProcessorCount };
+        var results = new T[Math.Min(count, perCore * Environment.ProcessorCount)];
+
+        // Round the number, because 'divco watch' prints a line for each new text.
+        var unit = (int)Math.Pow(10, Math.Max(0, $"{count}".Length - 3));
+        for (var first = 0; first < count; first += results.Length)
+        {
+            ReadingScope.Report($"{activity}: {first / unit * unit:N0} of {count:N0}");
+            var length = Math.Min(results.Length, count - first);
+            Parallel.For(0, length, threads, i => results[i] = process(first + i));
+            foreach (var result in results.Take(length))
+            {
+                yield return result;
+            }
+        }
     }
 
-    /// <summary>
-    /// Returns true if the images differ in size, ignoring files that aren't images. If inputs and targets are separate files, inputs are compared
-    /// only with inputs, and targets only with targets.
-    /// </summary>
-    public static bool DifferInSize(IEnumerable<ImageFile> files)
+    /// <summary>Reads, hashes, decodes and resizes a file, or both files of a pair.</summary>
+    /// <param name="findKnown">Returns the result for files with these hashes, so that they needn't be decoded. It may return null.</param>
+    public static ScanResult Read(ImageFile file, ImageForm form, Func<Digest, Digest, ScanResult?>? findKnown = null)
     {
-        var all = files.ToList();
-        return Differ(all.ConvertAll(file => file.Path))
-            || Differ([.. all.Select(file => file.Target).OfType<string>()]);
+        var failing = file.Path;
+        try
+        {
+            var bytes = ReadBytes(file.Path);
+            failing = file.Target ?? file.Path;
+            var targetBytes = file.Target is null ? null : ReadBytes(file.Target);
+            var (sha256, targetSha256) = (Digest.Of(bytes), targetBytes is null ? default : Digest.Of(targetBytes));
+            if (findKnown?.Invoke(sha256, targetSha256) is { } known)
+            {
+                return known;
+            }
+
+            var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes);
+            failing = file.Path;
+            var input = ImageDecoder.Decode(bytes, ArrayPool<byte>.Shared);
+            var levels = target is null ? form.Resize(input) : [.. form.Resize(input), .. form.Resize(target)];
+            ArrayPool<byte>.Shared.Return(input.Levels);
+            var image = new ScannedImage(sha256, targetSha256, PackRow.For(levels, form.LoadSize), form.Crop)
+            {
+                Size = new(input.Width, input.Height),
+                TargetSize = new(target?.Width ?? 0, target?.Height ?? 0),
+                IsGrey = input.Channels == 1 && target?.Channels is null or 1,
+                IsTransparent = input.OnWhite || target?.OnWhite == true,
+                IsAnimated = input.IsAnimated || target?.IsAnimated == true,
+            };
+            return new ScanResult(image, levels);
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
+        {
+            return new ScanResult(default, [], new SkippedFile(0, failing, e.Message));
+        }
     }
 
-    private static bool Differ(List<string> all)
-    {
-        var sizes = new (int Width, int Height)?[all.Count];
-        Parallel.For(0, all.Count, Threads, i => sizes[i] = HasContent(all[i]) ? ImageDecoder.SizeOf(all[i]) : null);
-        return sizes.Where(size => size is not null).Distinct().Skip(1).Any();
-    }
-
-    /// <exception cref="InvalidDataException">The file is empty, missing, not a regular file, or too large.</exception>
+    /// <exception cref="InvalidDataException">The file is empty, missing, not a regular file, too large, or named like another format.</exception>
     public static byte[] ReadBytes(string path)
     {
+        if (FileKinds.IsUnsupportedFormat(path))
+        {
+            throw new InvalidDataException("is not PNG, JPEG or WebP");
+        }
+
         if (!HasContent(path))
         {
             throw new InvalidDataException(ExplainEmpty(path));
@@ -104,116 +114,103 @@ internal static class ImageScan
     /// <summary>
     /// Returns true if the path is a file with content. Pipes, sockets and devices have no length, and opening one could block forever.
     /// </summary>
-    public static bool HasContent(string path) =>
-        File.Exists(path)
-        && (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path))
-            is FileInfo { Exists: true, Length: > 0 };
-
-    public static string HashOf(byte[] bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes));
-
-    private static ParallelOptions Threads => new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
-
-    private static string Named(ScannedImage[] faulty)
-    {
-        if (faulty.Length > ImageLimits.NamedFiles && faulty.DistinctBy(image => image.Fault).Count() == 1)
-        {
-            return $"each {faulty[0].Fault}";
-        }
-
-        var more = faulty.Length - ImageLimits.NamedFiles;
-        return string.Join(
-                ", ",
-                faulty.OrderBy(image => image.Name, StringComparer.Ordinal).Take(ImageLimits.NamedFiles)
-            ) + (more > 0 ? $" and {more} more" : "");
-    }
+    public static bool HasContent(string path) => FileVersion.Of(path) is { IsFile: true, Length: > 0 };
 }
 
-/// <summary>Result of scanning an image: one file, or the two files of a pair.</summary>
-/// <param name="Name">Path relative to the data set's folder, such as <c>train/cat/1.png</c>.</param>
-/// <param name="Sha256">SHA-256 of the file. For a pair in two files, the hash of the input, followed by that of the target.</param>
-/// <param name="Size">Width and height, after the image was turned upright.</param>
-/// <param name="Channels">Number of channels in the file.</param>
-/// <param name="IsTransparent">True if the image has transparent pixels, which became white.</param>
-/// <param name="Levels">Resized image: [parts, channels, load size, load size]. Null if it isn't kept in memory.</param>
-/// <param name="Fault">Reason why the image can't be used. Null if it can.</param>
-internal sealed record ScannedImage(
-    ImageFile File,
-    string Name,
-    string Sha256,
-    (int Width, int Height) Size,
-    int Channels,
-    bool IsTransparent,
-    byte[]? Levels,
-    string? Fault
-)
+/// <param name="Levels">The resized sample: [images, channels, load size, load size].</param>
+/// <param name="Fault">The file that can't be used, with its whole path. Null if the sample can be used.</param>
+internal sealed record ScanResult(ScannedImage Image, byte[] Levels, SkippedFile? Fault = null);
+
+/// <summary>A file that can't be used, and the reason.</summary>
+/// <param name="Number">Position of its image or pair among all those of the split.</param>
+internal sealed record SkippedFile(int Number, string Name, string Fault)
 {
+    public override string ToString() => $"{Name} {Fault}";
+}
+
+/// <summary>Width and height of an image, after it was turned upright. Both are 0 if there is no image.</summary>
+internal readonly record struct ImageExtent(int Width, int Height);
+
+/// <summary>The facts about one file, or the two files of a pair. The journal stores its bytes, so it must have no references.</summary>
+/// <param name="Sha256">SHA-256 of the file.</param>
+/// <param name="TargetSha256">SHA-256 of a pair's second file. All zeros if there is none.</param>
+/// <param name="Row">The row of the resized sample in its pack.</param>
+/// <param name="Crop">True if the sample was made from the centre square.</param>
+internal readonly record struct ScannedImage(Digest Sha256, Digest TargetSha256, PackRow Row, bool Crop)
+{
+    /// <summary>Hash of the paths and versions of the files, from before they were read.</summary>
+    public UInt128 Stamp { get; init; }
+
+    public ImageExtent Size { get; init; }
+
+    /// <summary>Size of a pair's second file.</summary>
+    public ImageExtent TargetSize { get; init; }
+
+    public bool IsGrey { get; init; }
+
+    /// <summary>True if the image has transparent pixels, which became white.</summary>
+    public bool IsTransparent { get; init; }
+
     /// <summary>True if the file has several frames, of which only the first is used.</summary>
     public bool IsAnimated { get; init; }
 
-    /// <summary>Width and height of a pair's second file. Null for a single file.</summary>
-    public (int Width, int Height)? TargetSize { get; init; }
-
-    /// <summary>Reads, hashes and decodes a file, or both files of a pair.</summary>
-    public static ScannedImage Scan(string root, ImageFile file, ImageForm form, bool keep)
-    {
-        var input = Read(root, file.Path, form, keep);
-        if (file.Target is null || input.Fault is not null)
-        {
-            return input with { File = file };
-        }
-
-        var target = Read(root, file.Target, form, keep);
-        return target.Fault is null
-            ? input with
-            {
-                File = file,
-                Name = $"{input.Name}  {target.Name}",
-                Sha256 = input.Sha256 + target.Sha256,
-                Channels = Math.Max(input.Channels, target.Channels),
-                IsTransparent = input.IsTransparent || target.IsTransparent,
-                Levels = keep ? [.. input.Levels!, .. target.Levels!] : null,
-                IsAnimated = input.IsAnimated || target.IsAnimated,
-                TargetSize = target.Size,
-            }
-            : target;
-    }
-
-    private static ScannedImage Read(string root, string path, ImageForm form, bool keep)
-    {
-        var name = Path.GetRelativePath(root, path);
-        try
-        {
-            if (FileKinds.IsUnsupportedFormat(path))
-            {
-                throw new InvalidDataException("is not PNG, JPEG or WebP");
-            }
-
-            var bytes = ImageScan.ReadBytes(path);
-            var pixels = ImageDecoder.Decode(bytes);
-            form.CheckParts(pixels);
-            return new ScannedImage(
-                new ImageFile(path),
-                name,
-                ImageScan.HashOf(bytes),
-                (pixels.Width, pixels.Height),
-                pixels.Channels,
-                pixels.OnWhite,
-                keep ? form.Resize(pixels) : null,
-                Fault: null
-            )
-            {
-                IsAnimated = pixels.IsAnimated,
-            };
-        }
-        catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
-        {
-            return new ScannedImage(new ImageFile(path), name, "", default, 0, false, null, e.Message);
-        }
-    }
-
     /// <summary>Returns true if resizing the image to a square changes its proportions. A file with both images of a pair becomes two squares.</summary>
-    public bool IsSqueezed(int parts) =>
-        Size.Width != parts * Size.Height || (TargetSize is { } target && target.Width != target.Height);
+    public bool IsSqueezed(int parts) => Size.Width != parts * Size.Height || TargetSize.Width != TargetSize.Height;
+}
 
-    public override string ToString() => $"{Name} {Fault}";
+/// <summary>
+/// The images that were read for a source's last pack or for an interrupted one, so that they needn't be decoded again. The file has a
+/// <see cref="ScannedImage"/> and its CRC-32 for each. Damaged records are ignored, and a later record replaces an earlier one.
+/// </summary>
+internal sealed class ScanJournal : IDisposable
+{
+    private readonly byte[] _record = new byte[Unsafe.SizeOf<ScannedImage>() + sizeof(uint)];
+    private readonly List<ScannedImage> _earlier = [];
+    private readonly Dictionary<UInt128, int> _byStamp = [];
+    private readonly Dictionary<(Digest, Digest), int> _byContent = [];
+    private readonly PackWriter _writer;
+    private FileStream? _file;
+
+    public ScanJournal(PackWriter writer)
+    {
+        _writer = writer;
+        writer.Try(() =>
+        {
+            _file = new FileStream(writer.Files.Journal, FileMode.OpenOrCreate, FileAccess.ReadWrite);
+            for (var left = _file.Length / _record.Length; left > 0; left--)
+            {
+                _file.ReadExactly(_record);
+                if (Crc32.HashToUInt32(_record.AsSpan(..^4)) == BitConverter.ToUInt32(_record.AsSpan(^4)))
+                {
+                    var image = MemoryMarshal.Read<ScannedImage>(_record);
+                    _byStamp[image.Stamp] = _byContent[(image.Sha256, image.TargetSha256)] = _earlier.Count;
+                    _earlier.Add(image);
+                }
+            }
+        });
+    }
+
+    public ScannedImage? Find(UInt128 stamp) => _byStamp.TryGetValue(stamp, out var at) ? _earlier[at] : null;
+
+    public ScannedImage? Find(Digest sha256, Digest targetSha256) =>
+        _byContent.TryGetValue((sha256, targetSha256), out var at) ? _earlier[at] : null;
+
+    public void Append(ScannedImage image)
+    {
+        MemoryMarshal.Write(_record, image);
+        Crc32.Hash(_record.AsSpan(..^4), _record.AsSpan(^4));
+        _writer.Try(() => _file!.Write(_record));
+    }
+
+    /// <summary>Removes the earlier records, after all images of the new pack were appended.</summary>
+    public void KeepOnly(List<ScannedImage> images)
+    {
+        if (_earlier.Count > 0)
+        {
+            _writer.Try(() => _file!.SetLength(0));
+            images.ForEach(Append);
+        }
+    }
+
+    public void Dispose() => CacheFolder.Try(() => _file?.Dispose());
 }

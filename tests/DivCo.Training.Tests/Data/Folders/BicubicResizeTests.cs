@@ -1,5 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
@@ -52,6 +53,44 @@ public sealed class BicubicResizeTests
         {
             Assert.InRange(Math.Abs(expected[i] - found[i]), 0, 1.01); // rounding after the first pass can change a level by 1
         }
+    }
+
+    /// <summary>The sizes cover every way in which rows and weights can end within a vector.</summary>
+    [Fact]
+    public void Every_bit_is_that_of_Pillow()
+    {
+        Python.Require("PIL");
+        using var folder = new TemporaryFolder();
+        (int Width, int Height, int Size)[] cases =
+        [
+            (1, 1, 32),
+            (33, 31, 33),
+            (100, 7, 31),
+            (384, 384, 256),
+            (999, 640, 65),
+            (16, 900, 9),
+        ];
+        foreach (var (width, height, size) in cases)
+        {
+            File.WriteAllBytes(folder.File($"{width}-{height}-{size}"), Picture(width, height).Levels);
+        }
+
+        Python.Run(
+            folder.Path,
+            """
+            import pathlib, PIL.Image
+            for path in list(pathlib.Path().glob("*-*")):
+                width, height, size = map(int, path.name.split("-"))
+                image = PIL.Image.frombytes("L", (width, height), path.read_bytes())
+                path.write_bytes(image.resize((size, size), PIL.Image.BICUBIC).tobytes())
+            """
+        );
+        Assert.All(cases, one =>
+            Assert.Equal(
+                File.ReadAllBytes(folder.File($"{one.Width}-{one.Height}-{one.Size}")),
+                BicubicResize.ToSquare(Picture(one.Width, one.Height), one.Size)
+            )
+        );
     }
 
     [Fact]

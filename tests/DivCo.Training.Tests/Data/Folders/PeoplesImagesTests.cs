@@ -74,6 +74,22 @@ public sealed class PeoplesImagesTests : IDisposable
             one.Item1.SequenceEqual(other.Item1) && one.Item2.SequenceEqual(other.Item2);
     }
 
+    [Theory]
+    [InlineData(false, "")]
+    [InlineData(true, " BtoA")]
+    public void The_hash_of_pairs_in_two_folders_covers_both_files_and_the_direction(bool isReversed, string direction)
+    {
+        _tree.Add("A/1.png", 1, Size, Size).Add("B/1.png", 2, Size, Size);
+        var hashes = "AB".Select(side =>
+            Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(_tree.File($"{side}/1.png"))))
+        );
+        var text = $"image-folder pairs of files{direction}\n{string.Concat(hashes)}  A/1.png  B/1.png\n";
+        Assert.Equal(
+            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text))),
+            Open("", isReversed).Sha256
+        );
+    }
+
     [Fact]
     public void A_pair_with_one_broken_file_is_left_out()
     {

@@ -1,0 +1,319 @@
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using System.Text;
+using DivCo.Protocol;
+using DivCo.Training.Data.Packs;
+
+namespace DivCo.Training.Data.Folders;
+
+/// <summary>
+/// The training or test images of a folder. Every file is read before training, so that all problems are reported together. The result doesn't
+/// depend on the number of threads, or on what the cache had.
+/// </summary>
+internal sealed class FolderSource : CachedSource
+{
+    private readonly FolderTree _root;
+    private readonly FolderLayout _layout;
+    private readonly ImageFile[] _files;
+    private readonly ImageForm _form;
+
+    /// <summary>The training images, which decide the classes and the cropping of test images too.</summary>
+    private readonly FolderLayout _training;
+
+    private UInt128[]? _stamps;
+    private string? _fingerprint;
+
+    /// <exception cref="DatasetException">The folder doesn't fit the task or the settings.</exception>
+    public FolderSource(FolderTree root, DatasetRequest request)
+        : base(request)
+    {
+        (_root, _layout) = (root, FolderLayout.Read(root, request));
+        _training = request.Split == Split.Train ? _layout : FindLayout(Split.Train) ?? _layout;
+        _files = [.. _layout.Files];
+        var (kind, loadSize) = (request.Kind ?? DatasetKind.LabelledImages, request.LoadSize ?? request.ImageSize);
+        var problem = request switch
+        {
+            { Channels: not (1 or 3) } => $"model.channels is {request.Channels}; allowed: 1, 3.",
+            _ when loadSize < request.ImageSize =>
+                $"dataset.load_size is {loadSize}, but images can't be smaller than model.image_size ({request.ImageSize}); set it to at least {request.ImageSize}.",
+            _ when _files.Length > ImageLimits.MaxImages =>
+                $"dataset.path: {root.Path} has {_files.Length} images; use at most {ImageLimits.MaxImages}.",
+            _ => null,
+        };
+        if (problem is not null)
+        {
+            throw new DatasetException(problem);
+        }
+
+        // Resize test images straight to the model's size. Cropping them as in training would cut off their borders.
+        loadSize = request.Split == Split.Test ? request.ImageSize : loadSize;
+        var isPairs = kind == DatasetKind.ImagePairs;
+        _form = new ImageForm(isPairs && _files[0].Target is null ? 2 : 1, request.Channels, loadSize, Crop: false);
+        Description = PackDescription.For(
+            kind,
+            isPairs ? [] : [.. _training.Parts.Select(part => part.Name)],
+            request.Channels
+        );
+    }
+
+    public override PackDescription Description { get; }
+
+    public override string Fingerprint =>
+        _fingerprint ??= Hash(Stamps) + (_training == _layout ? "" : Hash(Stamp([.. _training.Files])));
+
+    public override string Title =>
+        $"{_root.Path}, {Request.Split.ToString().ToLowerInvariant()}, {DatasetKinds.TaskOf(Description.Kind)}, {_form.Channels} x {_form.LoadSize} x {_form.LoadSize}"
+        + Request.Crop switch
+        {
+            true => ", crop: center",
+            false => ", crop: none",
+            null => "",
+        }
+        + (Request.Subfolders ? ", with subfolders" : "");
+
+    public override long Bytes => (long)_files.Length * SampleBytes;
+
+    private int SampleBytes => (int)Description.BytesOf(_form.LoadSize, _form.LoadSize);
+
+    private UInt128[] Stamps => _stamps ??= Stamp(_files);
+
+    /// <inheritdoc/>
+    /// <exception cref="DatasetException">Too many files are unusable, or a class or domain has no usable file. The message names some.</exception>
+    public override PackedImages Open()
+    {
+        var images = base.Open();
+        var (skipped, folders) = (images.Facts.Skipped, images.Facts.Report!.Folders);
+        return
+            skipped.Count <= Math.Max(1, _files.Length / ImageLimits.FilesPerSkipped)
+            && folders.All(folder => folder.Value > 0)
+            ? images
+            : throw new DatasetException(
+                $"dataset.path: {_root.Path}: {skipped.Count} of {CountText.Format(_files.Length, "file")} cannot be used (repair, convert or remove them): {Named(skipped)}"
+            );
+    }
+
+    /// <summary>Adds the test images and the unused files to the report on training images.</summary>
+    public FolderReport AddOtherFiles(FolderReport report)
+    {
+        var test = FindLayout(Split.Test);
+        return report with
+        {
+            HeldBack = test?.Files.Count() ?? 0,
+            LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
+        };
+    }
+
+    public override Func<int, byte[]> Reopen(SourceFacts facts, PackIndex index)
+    {
+        var (files, form) = (FindUsable(facts.Skipped), _form with { Crop = facts.Report!.Crop });
+        return number =>
+            ImageScan.Read(files[number], form) switch
+            {
+                { Fault: { } fault } => throw new DatasetException($"{fault}"),
+                var same when same.Image.Row.Sha256 == index.Rows[number].Sha256 => same.Levels,
+                _ => throw new DatasetException(
+                    $"{string.Join(" or ", files[number].Paths)} has changed since the data set was opened; restore the original file"
+                ),
+            };
+    }
+
+    /// <summary>Also tries the skipped files again, because an error of the disk or the network may have gone.</summary>
+    protected override bool IsCurrent(CacheEntry entry) =>
+        base.IsCurrent(entry)
+        && entry.Facts.Skipped.All(file => ImageScan.Read(_files[file.Number], _form).Fault is not null);
+
+    protected override SourceFacts WriteTo(PackWriter writer)
+    {
+        using var journal = new ScanJournal(writer);
+        var stamps = Stamps;
+        var form = _form with { Crop = Request.Crop ?? DifferInSize(journal) };
+        var labels = Description.Names.Index().ToDictionary(name => name.Item, name => name.Index);
+        int[] labelOfFile =
+        [
+            .. _layout.Parts.SelectMany(part =>
+                Enumerable.Repeat(labels.GetValueOrDefault(part.Name), part.Files.Count)
+            ),
+        ];
+
+        var (images, skipped) = (new List<ScannedImage>(_files.Length), new List<SkippedFile>());
+        foreach (
+            var (number, result) in ImageScan.InParallel("reading images", _files.Length, perCore: 16, Read).Index()
+        )
+        {
+            if (result.Fault is { } fault)
+            {
+                skipped.Add(new SkippedFile(number, NameOf(fault.Name), fault.Fault));
+                continue;
+            }
+
+            var row = writer.Append(result.Image.Row, labelOfFile[number], result.Levels);
+            images.Add(result.Image with { Row = row, Stamp = stamps[number] });
+            journal.Append(images[^1]);
+        }
+
+        journal.KeepOnly(images);
+        ReadingScope.Report("");
+        return Summarise(images, skipped, form, labels);
+
+        ScanResult Read(int number) =>
+            Recover(journal.Find(stamps[number]))
+            ?? ImageScan.Read(_files[number], form, (sha256, target) => Recover(journal.Find(sha256, target)));
+
+        ScanResult? Recover(ScannedImage? known) =>
+            known is { } image && image.Crop == form.Crop && writer.Recover(image.Row, SampleBytes) is { } levels
+                ? new ScanResult(image, levels)
+                : null;
+    }
+
+    /// <summary>Returns a hash for each image or pair, which changes if a file is moved or written.</summary>
+    private static UInt128[] Stamp(ImageFile[] files)
+    {
+        UInt128[] stamps =
+        [
+            .. ImageScan.InParallel("checking files", files.Length, perCore: 512, number => Stamp(files[number])),
+        ];
+        ReadingScope.Report("");
+        return stamps;
+    }
+
+    private static UInt128 Stamp(ImageFile file)
+    {
+        var text = string.Concat(file.Paths.Select(path => $"{path}\0{FileVersion.Of(path)}\n"));
+        return XxHash128.HashToUInt128(MemoryMarshal.AsBytes(text.AsSpan()));
+    }
+
+    private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
+
+    private static string Named(IReadOnlyList<SkippedFile> faulty)
+    {
+        if (faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1)
+        {
+            return $"each {faulty[0].Fault}";
+        }
+
+        var more = faulty.Count - ImageLimits.NamedFiles;
+        return string.Join(", ", faulty.OrderBy(file => file.Name, StringComparer.Ordinal).Take(ImageLimits.NamedFiles))
+            + (more > 0 ? $" and {more} more" : "");
+    }
+
+    private FolderLayout? FindLayout(Split split)
+    {
+        try
+        {
+            return FolderLayout.Read(_root, Request with { Split = split });
+        }
+        catch (DatasetException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Returns true if the training images differ in size, ignoring files that aren't images. If inputs and targets are separate files, inputs are
+    /// compared only with inputs, and targets only with targets.
+    /// </summary>
+    private bool DifferInSize(ScanJournal journal)
+    {
+        ImageFile[] files = [.. _training.Files];
+        HashSet<ImageExtent> inputs = [default], // the size of files that aren't images
+            targets = [default];
+        foreach (var (input, target) in ImageScan.InParallel("checking sizes", files.Length, perCore: 64, Measure))
+        {
+            inputs.Add(input);
+            targets.Add(target);
+            if (Math.Max(inputs.Count, targets.Count) > 2)
+            {
+                return true;
+            }
+        }
+
+        return false;
+
+        (ImageExtent, ImageExtent) Measure(int number) =>
+            _training == _layout && journal.Find(Stamps[number]) is { } known
+                ? (known.Size, known.TargetSize)
+                : (ReadHeader(files[number].Path), ReadHeader(files[number].Target));
+
+        static ImageExtent ReadHeader(string? path) =>
+            path is not null && ImageScan.HasContent(path) && ImageDecoder.SizeOf(path) is var (width, height)
+                ? new ImageExtent(width, height)
+                : default;
+    }
+
+    private SourceFacts Summarise(
+        List<ScannedImage> images,
+        List<SkippedFile> skipped,
+        ImageForm form,
+        Dictionary<string, int> labels
+    )
+    {
+        var counts = images.CountBy(image => image.Row.Label).ToDictionary();
+        var sizes = images
+            .CountBy(image => image.Size)
+            .OrderByDescending(size => size.Value)
+            .ThenBy(size => (size.Key.Width, size.Key.Height));
+        var report = new FolderReport(
+            [
+                .. _layout.Parts.Select(part =>
+                    KeyValuePair.Create(part.Place, counts.GetValueOrDefault(labels.GetValueOrDefault(part.Name)))
+                ),
+            ],
+            [.. sizes.Select(size => KeyValuePair.Create($"{size.Key.Width} x {size.Key.Height}", size.Value))],
+            images.Count(image => image.IsGrey),
+            form.Crop,
+            [.. skipped.Select(file => $"{file}")]
+        )
+        {
+            Names = [.. _layout.Parts.Select(part => part.Name)],
+            Transparent = images.Count(image => image.IsTransparent),
+            Animated = images.Count(image => image.IsAnimated),
+            Squeezed = form.Crop ? 0 : images.Count(image => image.IsSqueezed(form.Parts)),
+            Narrow = form.Parts == 1 ? 0 : images.Count(image => image.Size.Width <= image.Size.Height),
+        };
+
+        var usable = FindUsable(skipped);
+        var kind = Description.Kind switch
+        {
+            DatasetKind.ImagePairs => form.Parts == 2 ? "pairs" : "pairs of files",
+            DatasetKind.ImageDomains => "domains",
+            _ => "classes",
+        };
+        return new SourceFacts(
+            Identify(kind, usable, images),
+            [.. usable.Take(1).Concat(usable.TakeLast(1)).SelectMany(file => file.Paths)]
+        )
+        {
+            ReversedSha256 =
+                Description.Kind == DatasetKind.ImagePairs ? Identify($"{kind} BtoA", usable, images) : null,
+            Report = report,
+            Skipped = skipped,
+        };
+    }
+
+    /// <summary>Returns the SHA-256 over the names and contents of the files, in order. The location of the folder has no effect.</summary>
+    private string Identify(string kind, ImageFile[] files, List<ScannedImage> images)
+    {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(Encoding.UTF8.GetBytes($"{ImageFolder.DatasetName} {kind}\n"));
+        foreach (var (file, image) in files.Zip(images))
+        {
+            var line = file.Target is null
+                ? $"{image.Sha256}  {NameOf(file.Path)}\n"
+                : $"{image.Sha256}{image.TargetSha256}  {NameOf(file.Path)}  {NameOf(file.Target)}\n";
+            hash.AppendData(Encoding.UTF8.GetBytes(line));
+        }
+
+        return Convert.ToHexStringLower(hash.GetHashAndReset());
+    }
+
+    /// <summary>Returns the files of the pack's samples.</summary>
+    private ImageFile[] FindUsable(IReadOnlyList<SkippedFile> skipped)
+    {
+        var numbers = skipped.Select(file => file.Number).ToHashSet();
+        return [.. _files.Where((_, number) => !numbers.Contains(number))];
+    }
+
+    /// <summary>Returns a path relative to the data set's folder, such as <c>train/cat/1.png</c>.</summary>
+    private string NameOf(string path) => path[_root.Path.Length..].TrimStart('/');
+}

@@ -1,0 +1,87 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Training.Data.Folders;
+
+namespace DivCo.Training.Data.Packs;
+
+/// <summary>The files of one source in the cache. Only the holder of the lock may change them.</summary>
+/// <param name="Root">The cache folder.</param>
+/// <param name="Key">Start of the files' names, a hash of <see cref="CachedSource.Title"/>.</param>
+internal sealed record CacheFiles(string Root, string Key)
+{
+    public const int KeyLength = 32;
+
+    public string Folder => FolderIn(Root);
+
+    /// <summary>The <see cref="CacheEntry"/>.</summary>
+    public string Entry => $"{Folder}/{Key}.entry";
+
+    /// <summary>The <see cref="ScanJournal"/>.</summary>
+    public string Journal => $"{Folder}/{Key}.journal";
+
+    /// <summary>The pack while it's being written.</summary>
+    public string Unfinished => $"{Folder}/{Key}.unfinished";
+
+    /// <summary>The last progress report of the process that writes the pack.</summary>
+    public string Progress => $"{Folder}/{Key}.progress";
+
+    public static string FolderIn(string root) => Path.Combine(root, "packs");
+
+    /// <summary>Lists the files of all sources that a cache has seen.</summary>
+    public static IEnumerable<CacheFiles> List(string root) =>
+        CacheFolder.ListFiles(FolderIn(root), "*.lock").Select(file => new CacheFiles(root, file.Name[..KeyLength]));
+
+    public string PathOfPack(string sha256) => $"{Folder}/{sha256}{Pack.Ending}";
+
+    /// <summary>Takes the lock, until the result is disposed or the process ends.</summary>
+    /// <exception cref="IOException">Another thread or process has it, or the cache can't be written.</exception>
+    public FileStream TakeLock() =>
+        new($"{Folder}/{Key}.lock", FileMode.OpenOrCreate, FileAccess.Write, FileShare.None);
+
+    /// <summary>Deletes the outdated pack of this source, unless another source has the same one.</summary>
+    public void DropPack(string? sha256)
+    {
+        if (
+            sha256 is not null
+            && List(Root).All(other => other == this || CacheEntry.Read(other.Entry)?.Pack != sha256)
+        )
+        {
+            Deletion.Delete(new CachedPack(PathOfPack(sha256), HasSource: true));
+        }
+    }
+}
+
+/// <summary>The link from a source to its pack. Its file has the SHA-256 of the JSON, and then the JSON.</summary>
+/// <param name="Pack">SHA-256 of the pack's index, which is also the pack's name.</param>
+internal sealed record CacheEntry(string Title, string Fingerprint, string Pack, SourceFacts Facts)
+{
+    /// <summary>Reads an entry. Null if it's missing or damaged.</summary>
+    public static CacheEntry? Read(string path)
+    {
+        string[] lines = [];
+        CacheFolder.Try(() => lines = File.ReadAllLines(path));
+        return lines is [var sha256, var json] && sha256 == $"{Digest.Of(json)}"
+            ? JsonSerializer.Deserialize<CacheEntry>(json)
+            : null;
+    }
+
+    public void Write(string path)
+    {
+        var json = JsonSerializer.Serialize(this);
+        File.WriteAllLines(path, [$"{Digest.Of(json)}", json]);
+    }
+}
+
+/// <summary>The results of reading a source, other than its pack.</summary>
+/// <param name="Sha256">The data set's identity, <see cref="Dataset.Sha256"/>.</param>
+/// <param name="Witnesses">Some of the source's files. If one is gone, the pack may be the only copy of the images.</param>
+internal sealed record SourceFacts(string Sha256, IReadOnlyList<string> Witnesses)
+{
+    /// <summary>The identity with <c>dataset.direction: BtoA</c>. Null if the data set can't be reversed.</summary>
+    public string? ReversedSha256 { get; init; }
+
+    /// <summary>Null for a built-in data set.</summary>
+    public FolderReport? Report { get; init; }
+
+    public IReadOnlyList<SkippedFile> Skipped { get; init; } = [];
+}

@@ -1,0 +1,178 @@
+using System.IO.Hashing;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using DivCo.Training.Data.Folders;
+
+namespace DivCo.Training.Data.Packs;
+
+/// <summary>Everything in a pack after its pixels: a row for each sample, the description and the footer. docs/packs.md defines the format.</summary>
+/// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>
+internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Digest Sha256)
+{
+    private const int MaxDescriptionBytes = 64 << 20;
+
+    private static readonly ulong _magic = BitConverter.ToUInt64("DIVCOPK1"u8);
+    private static readonly JsonSerializerOptions _json = new(JsonSerializerOptions.Strict)
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
+        Converters = { new JsonStringEnumConverter<DatasetKind>(allowIntegerValues: false) },
+    };
+
+    public static PackIndex Create(PackRow[] rows, PackDescription description) =>
+        new(rows, description, Hash(rows, JsonSerializer.SerializeToUtf8Bytes(description, _json)));
+
+    /// <summary>Reads the index of a pack and checks all of it. Doesn't read the pixels.</summary>
+    /// <exception cref="InvalidDataException">The pack is damaged or not supported. The message completes a sentence about the file.</exception>
+    public static PackIndex Read(Stream file)
+    {
+        var footer = default(Footer);
+        file.Position = Math.Max(0, file.Length - Unsafe.SizeOf<Footer>());
+        var end = file.Position;
+        file.ReadAtLeast(MemoryMarshal.AsBytes(new Span<Footer>(ref footer)), Unsafe.SizeOf<Footer>(), false);
+        Require(footer.Magic == _magic, "is not a pack, or is cut off: it doesn't end with DIVCOPK1");
+        var start = end - footer.DescriptionBytes - (footer.Count * Unsafe.SizeOf<PackRow>());
+        Require(
+            footer is { Count: >= 0 and <= ImageLimits.MaxImages, DescriptionBytes: > 0 and <= MaxDescriptionBytes }
+                && start >= 0,
+            $"is damaged: {footer.Count} rows and a description of {footer.DescriptionBytes} bytes don't fit the file or the limits"
+        );
+
+        var (rows, json) = (new PackRow[footer.Count], new byte[footer.DescriptionBytes]);
+        file.Position = start;
+        file.ReadExactly(MemoryMarshal.AsBytes(rows.AsSpan()));
+        file.ReadExactly(json);
+        Require(Hash(rows, json) == footer.Sha256, "is damaged: its index doesn't match the SHA-256 in its footer");
+
+        var (description, offset) = (Parse(json), 0L);
+        foreach (var (number, row) in rows.Index())
+        {
+            var isValid =
+                row is { Height: > 0 and <= ImageLimits.MaxSide, Width: > 0 and <= ImageLimits.MaxSide }
+                && (uint)row.Label < Math.Max(1, description.Names.Count);
+            offset +=
+                isValid && row.Offset == offset
+                    ? description.BytesOf(row.Height, row.Width)
+                    : throw new InvalidDataException($"has a wrong offset, size or label in row {number}");
+        }
+
+        Require(offset == start, $"has {start} bytes before its index, but its rows describe {offset}");
+        return new PackIndex(rows, description, footer.Sha256);
+    }
+
+    public void Write(Stream file)
+    {
+        var json = JsonSerializer.SerializeToUtf8Bytes(Description, _json);
+        file.Write(MemoryMarshal.AsBytes(Rows.AsSpan()));
+        file.Write(json);
+        file.Write(MemoryMarshal.AsBytes<Footer>([new(Rows.Length, json.Length, Sha256, _magic)]));
+    }
+
+    private static PackDescription Parse(byte[] json)
+    {
+        try
+        {
+            var description = JsonSerializer.Deserialize<PackDescription>(json, _json) ?? throw new JsonException();
+            return description.FindFault() is { } fault ? throw new InvalidDataException(fault) : description;
+        }
+        catch (JsonException e)
+        {
+            throw new InvalidDataException($"has an invalid description: {e.Message}", e);
+        }
+    }
+
+    private static Digest Hash(PackRow[] rows, byte[] json)
+    {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(MemoryMarshal.AsBytes(rows.AsSpan()));
+        hash.AppendData(json);
+        return MemoryMarshal.Read<Digest>(hash.GetHashAndReset());
+    }
+
+    private static void Require(bool condition, string otherwise)
+    {
+        if (!condition)
+        {
+            throw new InvalidDataException(otherwise);
+        }
+    }
+
+    private readonly record struct Footer(long Count, long DescriptionBytes, Digest Sha256, ulong Magic);
+}
+
+/// <summary>The row of a sample in a pack's index, with the same layout as in the file. A sample is one image, or the two images of a pair.</summary>
+/// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>.</param>
+/// <param name="Checksum">CRC-32 of the sample. Unlike the SHA-256, it's cheap enough to check at every read.</param>
+internal readonly record struct PackRow(long Offset, int Height, int Width, int Label, uint Checksum, Digest Sha256)
+{
+    /// <summary>Returns the row of a sample with square images, without its offset and label.</summary>
+    public static PackRow For(ReadOnlySpan<byte> sample, int size) =>
+        new(0, size, size, 0, Crc32.HashToUInt32(sample), Digest.Of(sample));
+
+    public bool Matches(ReadOnlySpan<byte> sample) => Crc32.HashToUInt32(sample) == Checksum;
+}
+
+/// <summary>The meaning of a pack's samples.</summary>
+/// <param name="Names">Names of the classes or domains. Empty for pairs.</param>
+/// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
+/// <param name="Attributes">Names of the elements of each sample's label vector. Null if there are no label vectors.</param>
+internal sealed record PackDescription(
+    DatasetKind Kind,
+    IReadOnlyList<string> Names,
+    IReadOnlyList<PackPart> Parts,
+    IReadOnlyList<string>? Attributes = null
+)
+{
+    /// <summary>Returns the description of 8-bit images.</summary>
+    public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
+        new(kind, names, [.. Enumerable.Repeat(new PackPart(channels, "uint8"), CountParts(kind))]);
+
+    public long BytesOf(int height, int width) => (long)Parts.Count * Parts[0].Channels * height * width;
+
+    /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
+    public string? FindFault() =>
+        this switch
+        {
+            _ when Parts.Count != CountParts(Kind) || Parts.Any(part => part is null) =>
+                $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
+            { Attributes: not null } => Unsupported("label vectors (attributes)"),
+            _ when Parts.Any(part => part.Labels is not null) => Unsupported("label maps (labels)"),
+            _ when Parts.FirstOrDefault(part => part.Type != "uint8") is { } part => Unsupported($"type {part.Type}"),
+            _ when Parts.Any(part => part.Range is not null) => Unsupported("a range"),
+            _ when Parts[0].Channels is not (1 or 3) || Parts[0] != Parts[^1] => Unsupported(
+                $"{string.Join(" and ", Parts.Select(part => part.Channels))} channels"
+            ),
+            { Kind: DatasetKind.LabelledImages, Names.Count: 0 }
+            or { Kind: DatasetKind.ImagePairs, Names.Count: > 0 }
+            or { Kind: DatasetKind.ImageDomains, Names.Count: not 2 } =>
+                $"has {Names.Count} names; classes need at least one, domains two, and pairs none",
+
+            // Names of classes become names of files.
+            _ when Names.Any(name => name is null or "." or ".." || name.AsSpan().ContainsAny('/', '\0'))
+                    || Names.Distinct().Count() < Names.Count => "has names that occur twice or can't name a file",
+            _ => null,
+        };
+
+    private static int CountParts(DatasetKind kind) => kind == DatasetKind.ImagePairs ? 2 : 1;
+
+    private static string Unsupported(string feature) =>
+        $"has {feature}, but this version of divco reads only plain uint8 images, all with 1 or all with 3 channels";
+}
+
+/// <summary>The form of one image of each sample.</summary>
+/// <param name="Range">The stored values that become -1 and 1. Null for the whole range of the type.</param>
+/// <param name="Labels">For a label map, the name of each stored value. Otherwise null.</param>
+internal sealed record PackPart(int Channels, string Type, double[]? Range = null, string[]? Labels = null);
+
+/// <summary>A SHA-256 hash as a value, with the same layout as in a file.</summary>
+internal readonly record struct Digest(ulong First, ulong Second, ulong Third, ulong Fourth)
+{
+    public static Digest Of(ReadOnlySpan<byte> bytes) => MemoryMarshal.Read<Digest>(SHA256.HashData(bytes));
+
+    public static Digest Of(string text) => Of(System.Text.Encoding.UTF8.GetBytes(text));
+
+    public override string ToString() => Convert.ToHexStringLower(MemoryMarshal.AsBytes<Digest>([this]));
+}

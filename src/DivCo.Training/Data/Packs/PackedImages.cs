@@ -1,0 +1,172 @@
+using System.Buffers;
+
+namespace DivCo.Training.Data.Packs;
+
+/// <summary>The samples of a data set, as training reads them. A sample that the pack can't deliver intact comes from the source. Thread-safe.</summary>
+/// <param name="pack">Null if the cache couldn't take the pack.</param>
+/// <param name="source">Null if the pack has no source files.</param>
+internal sealed class PackedImages(
+    DatasetRequest request,
+    PackIndex index,
+    Pack? pack,
+    SourceFacts facts,
+    CachedSource? source
+)
+{
+    private readonly Lazy<Func<int, byte[]>> _fromSource = new(
+        () => source!.Reopen(facts, index),
+        LazyThreadSafetyMode.PublicationOnly
+    );
+
+    public DatasetRequest Request => request;
+
+    public PackIndex Index => index;
+
+    public SourceFacts Facts => facts;
+
+    /// <inheritdoc cref="Dataset.Warning"/>
+    public string? Warning { get; set; }
+
+    public Dataset ToDataset() =>
+        index.Description.Kind switch
+        {
+            DatasetKind.ImagePairs => new Pairs(this),
+            DatasetKind.ImageDomains => new Domains(this),
+            _ => new Labelled(this),
+        };
+
+    /// <summary>Copies a sample, cropped to the model's size, as values in [-1, 1].</summary>
+    /// <param name="second">Gets the second image of a pair. Empty for other samples.</param>
+    /// <exception cref="DatasetException">Neither the pack nor its source has the sample any more.</exception>
+    private void Copy(int number, Augmentation augmentation, Span<float> first, Span<float> second = default)
+    {
+        var (load, size) = (index.Rows[number].Width, request.ImageSize);
+        var length = (int)index.Description.BytesOf(load, load);
+        var buffer = ArrayPool<byte>.Shared.Rent(length);
+        var levels = buffer.AsSpan(0, length);
+        Read(number, levels);
+
+        // Crop in place: each row moves towards the start, so it overwrites only rows that have moved already.
+        var (left, top) = (augmentation.Left(load, size), augmentation.Top(load, size));
+        var cropped = levels[..(first.Length + second.Length)];
+        for (var row = 0; load != size && row < cropped.Length / size; row++)
+        {
+            levels
+                .Slice((((row / size * load) + top + (row % size)) * load) + left, size)
+                .CopyTo(cropped[(row * size)..]);
+        }
+
+        if (request.Flip && augmentation.Flip)
+        {
+            Augmentation.Mirror(cropped, size);
+        }
+
+        PixelValues.Scale(cropped[..first.Length], first);
+        PixelValues.Scale(cropped[first.Length..], second);
+        ArrayPool<byte>.Shared.Return(buffer);
+    }
+
+    private void Read(int number, Span<byte> levels)
+    {
+        var row = index.Rows[number];
+        if (pack?.TryRead(row, levels) == true)
+        {
+            return;
+        }
+
+        var sample = source is not null
+            ? _fromSource.Value(number)
+            : throw new DatasetException(
+                $"dataset.path: {pack!.Path} is damaged: sample {number} is missing or doesn't match its checksum; restore the file from a copy."
+            );
+        sample.CopyTo(levels);
+        if (pack is not null)
+        {
+            Warning = $"{pack.Path} is damaged; its missing images are read from their files again, and written back";
+            CacheFolder.Try(() => pack.Repair(row, sample));
+        }
+    }
+
+    private sealed class Labelled(PackedImages images) : LabelledImages
+    {
+        public override string Name => images.Request.Name;
+
+        public override int Count => images.Index.Rows.Length;
+
+        public override int Channels => images.Request.Channels;
+
+        public override int ImageSize => images.Request.ImageSize;
+
+        public override string Sha256 => images.Facts.Sha256;
+
+        public override IReadOnlyList<string> ClassNames => images.Index.Description.Names;
+
+        private protected override PackedImages Packed => images;
+
+        public override int Label(int index)
+        {
+            CheckIndex(index);
+            return images.Index.Rows[index].Label;
+        }
+
+        private protected override void Copy(int index, Augmentation augmentation, Span<float> chw) =>
+            images.Copy(index, augmentation, chw);
+    }
+
+    private sealed class Pairs(PackedImages images) : ImagePairs
+    {
+        private readonly bool _isReversed = images.Request.IsReversed && images.Facts.ReversedSha256 is not null;
+
+        public override string Name => images.Request.Name;
+
+        public override int Count => images.Index.Rows.Length;
+
+        public override int Channels => images.Request.Channels;
+
+        public override int InputChannels => Channels;
+
+        public override int ImageSize => images.Request.ImageSize;
+
+        public override string Sha256 => _isReversed ? images.Facts.ReversedSha256! : images.Facts.Sha256;
+
+        private protected override PackedImages Packed => images;
+
+        private protected override void Copy(
+            int index,
+            Augmentation augmentation,
+            Span<float> input,
+            Span<float> target
+        )
+        {
+            var first = _isReversed ? target : input;
+            images.Copy(index, augmentation, first, _isReversed ? input : target);
+        }
+    }
+
+    private sealed class Domains(PackedImages images) : ImageDomains
+    {
+        private readonly int[][] _samples = [Find(images.Index.Rows, label: 0), Find(images.Index.Rows, label: 1)];
+
+        public override string Name => images.Request.Name;
+
+        public override int CountA => _samples[0].Length;
+
+        public override int CountB => _samples[1].Length;
+
+        public override IReadOnlyList<string> DomainNames => images.Index.Description.Names;
+
+        public override int Channels => images.Request.Channels;
+
+        public override int ImageSize => images.Request.ImageSize;
+
+        public override string Sha256 => images.Facts.Sha256;
+
+        private protected override PackedImages Packed => images;
+
+        private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) =>
+            images.Copy(_samples[domain][index], augmentation, chw);
+
+        private static int[] Find(PackRow[] rows, int label) =>
+            [.. Enumerable.Range(0, rows.Length).Where(number => rows[number].Label == label)];
+    }
+}
