@@ -118,6 +118,16 @@ internal static class Program
                 BenchOptions.Reports,
                 BenchOptions.Kills,
             }.WithAction(invoke, SweepBench.RunAsync),
+            new Command(
+                "images",
+                "Measure reading a folder of images, and the feed from its pack; references: Pillow and a DataLoader."
+            )
+            {
+                ImagesBench.Photos,
+                ImagesBench.Size,
+                ImagesBench.Files,
+                ImagesBench.Python,
+            }.WithAction(invoke, ImagesBench.RunAsync),
             new Command(RankCommand.Name, "Used by 'divco-bench allreduce': runs one of its processes.")
             {
                 RankCommand.First,
