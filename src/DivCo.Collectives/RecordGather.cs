@@ -7,7 +7,7 @@ namespace DivCo.Collectives;
 internal sealed class RecordGather(PeerChannel channel, Func<int, int> lengthOf)
 {
     /// <summary>The maximum size of a record. It limits the buffers that are allocated before the peers' records arrive.</summary>
-    private const int MaxLength = 1 << 26;
+    private const int MaxLength = 1 << 27;
 
     public void Check(ReadOnlySpan<byte> own)
     {

@@ -9,6 +9,14 @@ public static class SweepLimits
     /// <summary>Maximum number of checkpoints that all trials of a sweep keep together. The sweep's stored record lists each of them.</summary>
     public const int MaxCheckpoints = 500_000;
 
+    /// <summary>Maximum size of a sweep with all its trials, as a message or a file.</summary>
+    public const int MaxBytes = 1 << 29;
+
+    /// <summary>Maximum number of trials that one call adds with the same settings.</summary>
+    public const int MaxSeeds = 1_000;
+
+    public const int MaxHours = 100_000;
+    public const int MaxPriority = 1_000;
     public const int MaxWorkers = 1_024;
     public const int MaxParameters = 64;
     public const int MaxValues = 1_000;

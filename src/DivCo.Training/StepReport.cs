@@ -137,7 +137,7 @@ internal sealed class StepMetrics(
 
         _steps++;
         _elapsed += _clock() - _began;
-        _pace = batchSize * _steps / Stopwatch.GetElapsedTime(0, _elapsed).TotalSeconds;
+        _pace = (double)batchSize * _steps / Stopwatch.GetElapsedTime(0, _elapsed).TotalSeconds;
     }
 
     /// <summary>Restarts the measurement of the speed with the next step.</summary>

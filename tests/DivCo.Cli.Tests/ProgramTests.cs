@@ -86,6 +86,17 @@ public sealed class ProgramTests : IDisposable
 
     [Fact]
     [Trait("speed", "slow")]
+    public async Task Features_that_cannot_fit_into_memory_are_refused_before_the_classifier_is_trained()
+    {
+        var checkpoint = new UntrainedCheckpoint().Write(_folder);
+        Dictionary<string, string> small = new() { ["DOTNET_GCHeapHardLimit"] = "0x10000000" };
+        var call = await RunAsync(AppContext.BaseDirectory, small, "evaluate", checkpoint, "--samples", "100000");
+        Assert.Equal(1, call.Code);
+        Assert.Mentions(call.Error, "100000", "0.34 GiB", "0.25 GiB");
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
     public async Task Generate_and_evaluate_use_the_first_GPU_or_the_chosen_one()
     {
         Assert.SkipWhen(NullGpus.Missing is not null, NullGpus.Missing ?? "");

@@ -18,11 +18,12 @@ internal static class AddCommand
         Arity = ArgumentArity.ZeroOrMore,
     };
 
-    public static readonly Option<int> Seeds = new("--seeds")
-    {
-        Description = "Number of trials with these values, each with its own seed (default: 1)",
-        HelpName = "count",
-    };
+    public static readonly Option<int> Seeds = Arguments.Count(
+        "--seeds",
+        "Number of trials with these values, each with its own seed (default: 1)",
+        SweepLimits.MaxSeeds,
+        0
+    );
 
     public static readonly Option<string?> From = new("--from")
     {

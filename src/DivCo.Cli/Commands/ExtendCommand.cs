@@ -17,33 +17,39 @@ internal static class ExtendCommand
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    public static readonly Option<int> Trials = new("--trials")
-    {
-        Description = $"Number of trials to add, at most {SweepLimits.MaxTrials}",
-        HelpName = "count",
-    };
-
+    public static readonly Option<int> Trials = Arguments.Count(
+        "--trials",
+        "Number of trials to add",
+        SweepLimits.MaxTrials,
+        0
+    );
     public static readonly Option<int> Concurrent = Arguments.Count(
         "--concurrent",
         "New limit on trials that train at the same time",
         SweepLimits.MaxConcurrent,
         0
     );
-    public static readonly Option<double?> Hours = new("--hours")
-    {
-        Description = "New limit on the sweep's total hours",
-        HelpName = "hours",
-    };
-    public static readonly Option<double?> TrialHours = new("--trial-hours")
-    {
-        Description = "New limit on each trial's total hours",
-        HelpName = "hours",
-    };
-    public static readonly Option<int?> Priority = new("--priority")
-    {
-        Description = "Priority of the sweep; free devices go to the highest priority first (default: 0)",
-        HelpName = "number",
-    };
+    public static readonly Option<double?> Hours = Arguments.Number<double>(
+        "--hours",
+        "New limit on the sweep's total hours",
+        "hours",
+        0,
+        SweepLimits.MaxHours
+    );
+    public static readonly Option<double?> TrialHours = Arguments.Number<double>(
+        "--trial-hours",
+        "New limit on each trial's total hours",
+        "hours",
+        0,
+        SweepLimits.MaxHours
+    );
+    public static readonly Option<int?> Priority = Arguments.Number(
+        "--priority",
+        "Priority of the sweep; free devices go to the highest priority first (default: 0)",
+        "number",
+        -SweepLimits.MaxPriority,
+        SweepLimits.MaxPriority
+    );
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {

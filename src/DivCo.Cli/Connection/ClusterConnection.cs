@@ -1,4 +1,5 @@
 using DivCo.Cluster.Results;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -40,7 +41,7 @@ internal sealed class ClusterConnection : IDisposable
             {
                 HttpHandler = handler,
                 DisposeHttpClient = true,
-                MaxReceiveMessageSize = 64 * 1024 * 1024,
+                MaxReceiveMessageSize = SweepLimits.MaxBytes,
             }
         );
         Calls = credentials.For(address).Authorize(_channel.CreateCallInvoker(), address);

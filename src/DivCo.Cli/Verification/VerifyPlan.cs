@@ -114,31 +114,7 @@ internal static class VerifyArguments
         "Worker counts to compare, such as 1,2,3 (default: 1,2,3,5, limited by the number of shards)"
     );
 
-    public static readonly Option<int> Steps = new("--steps")
-    {
-        Description = "Steps of each run",
-        HelpName = "count",
-        DefaultValueFactory = _ => 6,
-        CustomParser = result =>
-        {
-            if (
-                int.TryParse(
-                    result.Tokens.Single().Value,
-                    NumberStyles.None,
-                    CultureInfo.InvariantCulture,
-                    out var steps
-                ) && steps is >= MinSteps and <= MaxSteps
-            )
-            {
-                return steps;
-            }
-
-            result.AddError(
-                $"--steps {result.Tokens.Single().Value}: must be a whole number from {MinSteps} to {MaxSteps}"
-            );
-            return MinSteps;
-        },
-    };
+    public static readonly Option<int> Steps = Arguments.Count("--steps", "Steps of each run", MaxSteps, 6, MinSteps);
 
     public static readonly Option<bool> Kill = new("--kill")
     {

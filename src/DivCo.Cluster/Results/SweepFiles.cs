@@ -17,8 +17,6 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
 {
     public const string Summary = "sweep.json";
 
-    private const int MaxSummaryBytes = 1 << 29;
-
     /// <summary>
     /// Length of the pause after a write, as a multiple of the time that the write took. Files of large sweeps are therefore written less often.
     /// </summary>
@@ -41,9 +39,9 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
         try
         {
             var sweep =
-                file.Length <= MaxSummaryBytes
+                file.Length <= SweepLimits.MaxBytes
                     ? ResultsJson.Read<Sweep>(File.ReadAllText(file.FullName))
-                    : throw new InvalidDataException($"it has more than {MaxSummaryBytes} bytes");
+                    : throw new InvalidDataException($"it has more than {SweepLimits.MaxBytes} bytes");
             return sweep.Status?.Trials.All(trial => TrialId.TryParse(trial.Id, out _)) == true
                 ? sweep
                 : throw new InvalidDataException("it has no status, or a trial without a valid id");

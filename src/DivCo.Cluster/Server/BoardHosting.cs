@@ -2,6 +2,7 @@ using System.Net;
 using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Orleans.Concurrency;
@@ -14,9 +15,6 @@ namespace DivCo.Cluster.Server;
 /// </summary>
 internal static class BoardHosting
 {
-    /// <summary>Maximum size of a message, enough for a sweep of ten thousand trials.</summary>
-    private const int MaxMessage = 64 << 20;
-
     public static void UseBoard(this WebApplication app, ServerOptions options, ServerCertificates? certificates)
     {
         var handler = new SocketsHttpHandler { UseProxy = false, EnableMultipleHttp2Connections = true };
@@ -34,7 +32,7 @@ internal static class BoardHosting
             {
                 HttpHandler = handler,
                 DisposeHttpClient = true,
-                MaxReceiveMessageSize = MaxMessage,
+                MaxReceiveMessageSize = SweepLimits.MaxBytes,
             }
         );
         app.Lifetime.ApplicationStopped.Register(channel.Dispose);

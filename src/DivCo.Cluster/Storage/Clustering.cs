@@ -1,4 +1,5 @@
 using System.Net;
+using DivCo.Protocol;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Runtime.MembershipService.SiloMetadata;
@@ -8,8 +9,6 @@ namespace DivCo.Cluster.Storage;
 /// <summary>Orleans configuration shared by silos and clients: identity, endpoints, failure detection and limits.</summary>
 internal static class Clustering
 {
-    private const int MaxMessageBytes = 16 << 20;
-
     public static ISiloBuilder AddClustering(this ISiloBuilder silo, ClusteringOptions options)
     {
         silo.Configure<ClusterOptions>(cluster =>
@@ -33,7 +32,7 @@ internal static class Clustering
         {
             messaging.ResponseTimeout = TimeSpan.FromSeconds(15);
             messaging.SystemResponseTimeout = TimeSpan.FromSeconds(15);
-            messaging.MaxMessageBodySize = MaxMessageBytes;
+            messaging.MaxMessageBodySize = SweepLimits.MaxBytes;
         });
         silo.Configure<ReminderOptions>(reminders =>
         {
@@ -66,7 +65,7 @@ internal static class Clustering
         client.Configure<ClientMessagingOptions>(messaging =>
         {
             messaging.ResponseTimeout = TimeSpan.FromSeconds(15);
-            messaging.MaxMessageBodySize = MaxMessageBytes;
+            messaging.MaxMessageBodySize = SweepLimits.MaxBytes;
         });
         client.Configure<GatewayOptions>(gateways => gateways.GatewayListRefreshPeriod = TimeSpan.FromSeconds(2));
         client.UseConnectionRetryFilter<ConnectionRetry>();

@@ -31,7 +31,11 @@ public sealed class Dimension
             : 0;
         Steps =
             _step > 0
-                ? (int)Math.Min(int.MaxValue, Math.Floor(((parameter.Max - parameter.Min) / _step) + 1e-9) + 1)
+                ? (long)
+                    Math.Min(
+                        ParameterPath.MaxExactInteger,
+                        Math.Floor(((parameter.Max - parameter.Min) / _step) + 1e-9) + 1
+                    )
                 : 0;
     }
 
@@ -51,7 +55,7 @@ public sealed class Dimension
     internal ParameterSpec Parameter => _parameter;
 
     /// <summary>Number of values in a range with steps. 0 if there are no steps.</summary>
-    private int Steps { get; }
+    private long Steps { get; }
 
     /// <summary>Returns the value at a coordinate: the index of a listed value, or a number in [0, 1].</summary>
     /// <remarks>

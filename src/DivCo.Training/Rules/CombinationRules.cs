@@ -6,6 +6,8 @@ namespace DivCo.Training.Rules;
 /// <summary>Checks rules that involve several fields, for all values that the search can draw.</summary>
 internal static class CombinationRules
 {
+    private const int MaxShardFeatures = 1 << 28;
+
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         new[]
@@ -13,6 +15,7 @@ internal static class CombinationRules
             CheckDivisor(space, "shards.data", "batch_size"),
             CheckDivisor(space, "shards.negatives", "negatives"),
             CheckContrastEvery(space),
+            CheckShardSize(space),
             CheckWorkers(spec, space),
             CheckDecayFrom(space),
             CheckGrid(spec),
@@ -118,6 +121,26 @@ internal static class CombinationRules
                 space.FieldOf("contrast_every"),
                 $"{trial.ContrastEvery} is more than the {conditions} conditions of a shard; with shards.negatives above 1, "
                     + $"use at most {Math.Max(1, conditions)}, or shards.negatives: 1"
+            )
+        ).FirstOrDefault();
+
+    /// <summary>Checks that the images of a shard fit into one array, and its latents and features into one exchange between workers.</summary>
+    private static Violation? CheckShardSize(FieldValues space) =>
+        (
+            from trial in space.Corners
+            let conditions = (long)trial.BatchSize / Math.Max(1, trial.Shards.Data)
+            let contrasted = trial.HasNegatives ? ((conditions - 1) / Math.Max(1, trial.ContrastEvery)) + 1 : 0
+            let images = (2 * conditions) + (contrasted * (1 + (trial.Negatives / Math.Max(1, trial.Shards.Negatives))))
+            let model = trial.Model
+            let most = Math.Min(
+                int.MaxValue / Math.Max(1, (long)model.Channels * model.ImageSize * model.ImageSize),
+                MaxShardFeatures / Math.Max(1, Math.Max(model.LatentDim, model.FeatureDim))
+            )
+            where images > most && !TrialRules.Check(new SweepSpec { Trial = trial }).Any()
+            select new Violation(
+                space.FieldOf("shards.data"),
+                $"with {trial.Shards.Data}, a shard has {images} images, but at most {most} are possible with these sizes of images, latents and features; "
+                    + "use more shards, a lower batch_size or fewer negatives"
             )
         ).FirstOrDefault();
 

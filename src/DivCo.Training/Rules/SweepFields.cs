@@ -109,7 +109,7 @@ public static class SweepFields
         },
         new(
             "limits.max_hours",
-            new FieldRule.Range(0, 100_000, AboveMin: true),
+            new FieldRule.Range(0, SweepLimits.MaxHours, AboveMin: true),
             "Maximum duration of the sweep in hours. Then its trials stop, each with a checkpoint."
         )
         {
@@ -118,7 +118,7 @@ public static class SweepFields
         },
         new(
             "limits.max_trial_hours",
-            new FieldRule.Range(0, 100_000, AboveMin: true),
+            new FieldRule.Range(0, SweepLimits.MaxHours, AboveMin: true),
             "Maximum duration of each trial in hours. Then it stops with a checkpoint, and counts with its last value."
         )
         {
@@ -173,7 +173,7 @@ public static class SweepFields
         },
         new(
             "resources.priority",
-            new FieldRule.Range(-1000, 1000),
+            new FieldRule.Range(-SweepLimits.MaxPriority, SweepLimits.MaxPriority),
             "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."
         )
         {

@@ -116,7 +116,7 @@ class Client:
         ca, token = ca or os.environ.get("DIVCO_CA"), token or os.environ.get("DIVCO_TOKEN")
         address = urllib.parse.urlsplit(server if "://" in server else f"{'https' if ca else 'http'}://{server}")
         self._is_local = address.hostname in ("localhost", "127.0.0.1", "::1")
-        options = [("grpc.max_receive_message_length", 64 << 20)]
+        options = [("grpc.max_receive_message_length", 512 << 20)]
         if address.scheme == "https":
             credentials = grpc.ssl_channel_credentials(pathlib.Path(ca).read_bytes() if ca else None)
             if token:

@@ -172,9 +172,11 @@ internal sealed class SweepService(
 
     public override async Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
     {
-        if (request.Seeds is < 0 or > 1000)
+        if (request.Seeds is < 0 or > SweepLimits.MaxSeeds)
         {
-            throw ApiErrors.InvalidSpec([new("seeds", $"{request.Seeds} is out of range; must be 1 to 1000")]);
+            throw ApiErrors.InvalidSpec([
+                new("seeds", $"{request.Seeds} is out of range; must be 1 to {SweepLimits.MaxSeeds}"),
+            ]);
         }
 
         var sweep = await GetForChange(RequireValidId(request.Id), context);

@@ -1,0 +1,253 @@
+using System.CommandLine;
+using System.ComponentModel.DataAnnotations;
+using System.Globalization;
+using System.Numerics;
+using System.Reflection;
+using DivCo.Cli.Commands;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Verification;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Sweeps;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Export;
+using DivCo.Training.Rules;
+
+namespace DivCo.Cli.Tests;
+
+/// <summary>Every numeric option and server setting at its largest value. A new one needs a limit, and a case here.</summary>
+public sealed class OptionLimitTests : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("divco-limits-").FullName;
+
+    public static TheoryData<string> NumericOptions => [.. FindOptions().Keys];
+
+    public static TheoryData<string> NumericSettings =>
+        [.. Setting.All.Where(setting => IsNumeric(setting.Property.PropertyType)).Select(setting => setting.Key)];
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    [Theory]
+    [MemberData(nameof(NumericOptions))]
+    public async Task An_option_works_with_its_largest_value_and_refuses_a_larger_one(string name)
+    {
+        var (largest, use) = CaseOf(name);
+        var (command, option) = FindOptions()[name];
+        Assert.DoesNotContain(Errors(largest), error => error.Contains(option.Name, StringComparison.Ordinal));
+        Assert.All((string[])[$"{largest + 1}", "NaN"], value =>
+            Assert.Contains(Errors(value), error =>
+                error.StartsWith($"{option.Name} {value}:", StringComparison.Ordinal)
+            )
+        );
+        await use(largest);
+
+        IEnumerable<string> Errors(object value) =>
+            command.Parse([option.Name, $"{value}"]).Errors.Select(error => error.Message);
+    }
+
+    [Theory]
+    [MemberData(nameof(NumericSettings))]
+    public void A_server_setting_takes_its_largest_value_and_refuses_a_larger_one(string key)
+    {
+        var property = Setting.All.Single(setting => setting.Key == key).Property;
+        var largest = Convert.ToDouble(
+            property.GetCustomAttribute<RangeAttribute>()?.Maximum
+                ?? throw new InvalidOperationException($"{key} has no limit"),
+            CultureInfo.InvariantCulture
+        );
+        Assert.Single(Configure(largest + 1).Errors);
+        var configuration = Configure(largest);
+        Assert.Empty(configuration.Errors);
+        var settings = configuration.Settings;
+        var isHarmless = key switch
+        {
+            "api_port" or "exchange_port" or "admin_port" or "silo_port" or "gateway_port" => largest
+                == System.Net.IPEndPoint.MaxPort,
+            "idle_minutes" => TimeSpan.FromMinutes(settings.IdleMinutes!.Value).TotalMilliseconds < int.MaxValue, // the longest wait of a timer
+            "sim_faults" => Simulation.Read(configuration) is { Faults: 1 } simulation
+                && (simulation.Step * Largest("trial.steps")).Days > 0,
+            "parent_pid" or "stop_after_step" => (int?)property.GetValue(settings) == int.MaxValue, // they are only compared
+            _ => throw new InvalidOperationException($"{key} has no case"),
+        };
+        Assert.True(isHarmless);
+
+        ServerConfiguration Configure(double value) =>
+            new([new(key, $"{value}"), new("devices", "sim:1024"), new("sim_step", "600s")], _ => null, file: null);
+    }
+
+    private static bool IsNumeric(Type type)
+    {
+        var plain = Nullable.GetUnderlyingType(type) ?? type.GetElementType() ?? type;
+        return plain
+            .GetInterfaces()
+            .Any(one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(INumber<>));
+    }
+
+    private static Dictionary<string, (Command Command, Option Option)> FindOptions()
+    {
+        var root = CommandTree.Build(new Invocation(new Terminal(TextWriter.Null, TextWriter.Null, live: false)));
+        return (
+            from command in root.Subcommands.SelectMany(command => command.Subcommands.Prepend(command)).Prepend(root)
+            from option in command.Options
+            where IsNumeric(option.ValueType)
+            select KeyValuePair.Create($"{command.Name} {option.Name}", (command, option))
+        ).ToDictionary();
+    }
+
+    private static double Largest(string field) =>
+        ((FieldRule.Range)SweepFields.All.Single(one => one.Path == field).Rule).Max;
+
+    /// <summary>The case of an option that sets a field of the sweep. FieldLimitTests tries the field.</summary>
+    private static (decimal, Func<decimal, Task>) Field(string field) =>
+        ((decimal)Largest(field), _ => Task.CompletedTask);
+
+    private static (decimal, Func<decimal, Task>) Call(int largest, Action<int> use) =>
+        (largest, _ => Task.Run(() => use(largest)));
+
+    private static SweepSpec LargestSweep() =>
+        SweepDefaults.Apply(
+            new SweepSpec
+            {
+                Name = "x",
+                Parameters =
+                {
+                    ["tau"] = new ParameterSpec
+                    {
+                        Distribution = "uniform",
+                        Min = 1,
+                        Max = 2,
+                    },
+                },
+                Limits = new Limits
+                {
+                    MaxTrials = SweepLimits.MaxTrials - SweepLimits.MaxSeeds,
+                    MaxConcurrent = SweepLimits.MaxConcurrent,
+                },
+                Resources = new Resources { Workers = SweepLimits.MaxWorkers },
+                Trial = new TrialSpec
+                {
+                    Steps = (int)Largest("trial.steps"),
+                    BatchSize = 8192,
+                    Shards = new() { Data = 1024 },
+                },
+            }
+        );
+
+    private static void AddSeeds(int seeds)
+    {
+        var request = new AddTrialsRequest { Parameters = { ["tau"] = ParameterPath.ParseValue("1") }, Seeds = seeds };
+        var (state, refusal) = SweepExtension.AddTrials(
+            SweepPlan.Create(LargestSweep(), DateTimeOffset.UnixEpoch),
+            request
+        );
+        Assert.Equal(
+            (null, seeds),
+            (refusal, state?.RequestedTrials.DistinctBy(trial => $"{trial.Parameters}").Count())
+        );
+    }
+
+    private static void Plan(int devices)
+    {
+        var cost = SweepCost.Estimate(LargestSweep(), devices, new TrialCost(StepSeconds: 600, ""));
+        Assert.Equal(devices / 1024 * 1024, cost.Devices);
+        Assert.InRange(cost.Wall, TimeSpan.FromDays(365), cost.DeviceTime);
+    }
+
+    private static void PlanVerification(int workers, int processes, int steps) =>
+        Assert.All(VerifyPlan.PlanRuns([workers], kill: true, processes, steps), run =>
+            Assert.Equal((workers, steps), (run.Last.Devices.Sum(), run.Last.StopAfter))
+        );
+
+    /// <summary>The features of all images are one array, which is also read as bytes.</summary>
+    private static void PlanEvaluation(int samples)
+    {
+        var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
+        Assert.Equal(
+            samples,
+            EvaluationPlan.Create(modes, modes.Classes, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows)
+        );
+        Assert.InRange((long)samples * ExportedFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);
+    }
+
+    private (decimal Largest, Func<decimal, Task> Use) CaseOf(string option) =>
+        option switch
+        {
+            "run --workers" or "submit --workers" or "validate --workers" or "plan --workers" => Field(
+                "resources.workers"
+            ),
+            "extend --trials" => Field("limits.max_trials"),
+            "extend --concurrent" => Field("limits.max_concurrent"),
+            "extend --hours" => Field("limits.max_hours"),
+            "extend --trial-hours" => Field("limits.max_trial_hours"),
+            "extend --priority" => Field("resources.priority"),
+            "add --steps" => Field("trial.steps"),
+            "add --seeds" => Call(1000, AddSeeds),
+            "plan --devices" => Call(1_000_000, Plan),
+            "run --processes" => Call(64, processes =>
+                Assert.Equal(256, DeviceAssignment.Assign(DeviceChoice.Cpu(256), 256, processes).Sum(one => one.Count))
+            ),
+            "verify --workers" => Call(256, workers => PlanVerification(workers, 2, 6)),
+            "verify --processes" => Call(64, processes => PlanVerification(256, processes, 6)),
+            "verify --steps" => Call(1000, steps => PlanVerification(2, 2, steps)),
+            "evaluate --samples" => Call(100_000, PlanEvaluation),
+            "evaluate --seed" => (ulong.MaxValue, seed =>
+                Run("evaluate", Checkpoint(), "--metrics", "mode_hits", "--samples", "100", "--seed", $"{seed}")
+            ),
+            "generate --seed" => (ulong.MaxValue, seed => Generate("--seed", $"{seed}", "--devices", "cpu:256")),
+            "generate --truncation" => (1, factor => Generate("--truncation", $"{factor}")),
+            "generate --count" => (1_000_000, GenerateUntilInterrupted),
+            "certs --days" => (3650, days => Run("certs", "--to", _folder, "--days", $"{days}")),
+            "token --days" => (3650, days =>
+                Run("token", "me", "--file", Path.Combine(_folder, "tokens"), "--days", $"{days}")
+            ),
+            _ => throw new InvalidOperationException($"{option} has no case"),
+        };
+
+    private static async Task Run(params string[] args)
+    {
+        var call = await Divco.RunAsync(args);
+        Assert.True(call.Code == 0, call.Error);
+    }
+
+    private string Checkpoint() =>
+        new UntrainedCheckpoint
+        {
+            Model = new() { Width = 1, LatentDim = 1 },
+        }.Write(Path.Combine(_folder, "model"));
+
+    private Task Generate(params string[] options) =>
+        Run(["generate", Checkpoint(), "--output-dir", Path.Combine(_folder, "out"), .. options]);
+
+    /// <summary>The first images appear long before the last ones exist, and Ctrl-C leaves only complete files.</summary>
+    private async Task GenerateUntilInterrupted(decimal count)
+    {
+        var folder = Directory.CreateDirectory(Path.Combine(_folder, "out")).FullName;
+        using var interrupt = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        interrupt.CancelAfter(TimeSpan.FromMinutes(2));
+        var first = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var watcher = new FileSystemWatcher(folder, "0-disc-000100.png") { EnableRaisingEvents = true };
+        watcher.Created += (_, _) => first.TrySetResult();
+        var call = Divco.RunAsync(
+            interrupt.Token,
+            "generate",
+            Checkpoint(),
+            "--condition",
+            "0",
+            "--count",
+            $"{count}",
+            "--output-dir",
+            folder
+        );
+        await Task.WhenAny(first.Task, call);
+        await interrupt.CancelAsync();
+
+        Assert.Equal((130, true), ((await call).Code, first.Task.IsCompleted));
+        Assert.Equal(count, ImageWriter.ReadLatents(Path.Combine(folder, "latents.safetensors"), 1, (int)count).Length);
+        Assert.All(Directory.GetFiles(folder, "*.png"), file =>
+            Assert.Equal("IEND"u8.ToArray(), File.ReadAllBytes(file)[^8..^4])
+        );
+    }
+}

@@ -1,0 +1,329 @@
+using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Rules;
+using DivCo.Training.Tasks.Paired;
+using DivCo.Training.Tests.Data.Folders;
+using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Torch;
+using Google.Protobuf.Reflection;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Tests;
+
+/// <summary>Every numeric field of a sweep file at its largest value. A new field needs a limit, and a place in one of the cases.</summary>
+public sealed class FieldLimitTests
+{
+    /// <summary>For each case: the fields that get their largest values, the other fields of the trial, and what is done with the sweep.</summary>
+    private static readonly Dictionary<string, (string Fields, string Trial, Action<SweepSpec> Use)> _cases = new()
+    {
+        ["weights of losses"] = (
+            "trial.lambda_contra trial.lambda_ms trial.lambda_z trial.r1 trial.tau trial.radius trial.seed",
+            "",
+            Train
+        ),
+        ["optimizer"] = (
+            "trial.optimizer.lr trial.optimizer.lr_discriminator trial.optimizer.beta1 trial.optimizer.beta2 trial.optimizer.average trial.optimizer.weight_decay",
+            "",
+            Train
+        ),
+        ["steps"] = (
+            "trial.steps trial.report_every trial.checkpoint.every trial.checkpoint.keep_last trial.checkpoint.keep_best trial.discriminator_updates",
+            "",
+            TrainAndCountUpdates
+        ),
+        ["unpaired"] = (
+            "trial.steps trial.content_updates trial.lambda_kl trial.lambda_l1",
+            "task=unpaired dataset.name=sneakers-to-boots",
+            TrainAndCountUpdates
+        ),
+        ["vectors"] = ("trial.model.latent_dim trial.model.feature_dim trial.contrast_every", "", Train),
+        ["images"] = ("trial.model.image_size trial.model.channels", "", Train),
+        ["batch"] = ("trial.batch_size", "shards.data=1", Train),
+        ["data shards"] = (
+            "trial.shards.data resources.workers resources.elastic.min resources.elastic.max",
+            "batch_size=1024",
+            Train
+        ),
+        ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
+        ["width"] = ("trial.model.width trial.model.image_size trial.model.latent_dim", "", CountWeights),
+        ["load size"] = ("trial.dataset.load_size", "dataset.name=image-folder dataset.path=images", ReadImages),
+        ["evaluation"] = (
+            "trial.steps trial.checkpoint.every trial.evaluation.every trial.evaluation.samples trial.evaluation.images_per_step",
+            "",
+            GatherLargestPart
+        ),
+        ["search"] = (
+            "seed limits.max_trials limits.max_concurrent limits.max_failed limits.max_hours limits.max_trial_hours resources.priority confirm.top confirm.seeds",
+            "",
+            MeasureLargestSweep
+        ),
+        ["early stopping"] = ("trial.steps early_terminate.eta", "", EstimateStopping),
+    };
+
+    /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>
+    private static readonly string[] _belowSteps = ["trial.optimizer.decay_from", "early_terminate.min_steps"];
+
+    private static readonly string[] _expensive = ["images", "batch", "data shards", "negatives"];
+
+    public static TheoryData<string> CheapCases => [.. _cases.Keys.Except(_expensive)];
+
+    public static TheoryData<string> ExpensiveCases => [.. _expensive];
+
+    [Fact]
+    public void Every_numeric_field_has_a_limit_and_a_case()
+    {
+        var numeric = SweepFields.Paths.All.Where(path =>
+            SweepFields.Paths.Find(path)!.FieldType is not (FieldType.String or FieldType.Bool)
+        );
+        var tried = _cases.Values.SelectMany(one => one.Fields.Split(' ')).Concat(_belowSteps).Distinct();
+        Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
+        Assert.All(numeric.Where(path => !path.EndsWith("seed", StringComparison.Ordinal)), path =>
+            Assert.InRange(Largest(path), 0, Largest("trial.steps"))
+        );
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [MemberData(nameof(ExpensiveCases))]
+    public void The_largest_sizes_work(string name) => The_largest_values_work(name);
+
+    [Theory]
+    [Trait("speed", "slow")]
+    [MemberData(nameof(CheapCases))]
+    public void The_largest_values_work(string name)
+    {
+        var (fields, trial, use) = _cases[name];
+        var spec = Create(fields, trial);
+        Assert.Empty(SweepSpecRules.Check(spec));
+        use(spec);
+    }
+
+    [Fact]
+    public void Steps_before_the_last_one_work()
+    {
+        var last = (int)Largest("trial.steps") - 1;
+        Assert.All(_belowSteps, path => Assert.Equal(last + 1, Largest(path)));
+        var spec = Create(
+            "trial.steps early_terminate.eta",
+            $"optimizer.schedule=linear optimizer.decay_from={last} checkpoint.every=1"
+        );
+        spec.EarlyTerminate.MinSteps = last;
+        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Equal(1, Parse(spec).Optimizer.Schedule.Factor(last));
+        EstimateStopping(spec);
+    }
+
+    [Fact]
+    public void A_shard_that_no_array_can_hold_is_refused()
+    {
+        const string fields = "trial.batch_size trial.negatives trial.model.latent_dim";
+        var refusal = Assert.Single(SweepSpecRules.Check(Create(fields, "shards.data=1 contrast_every=1")));
+        Assert.Mentions($"{refusal}", "trial.shards.data", $"{8192 * 1027}", "65536");
+        Assert.Empty(SweepSpecRules.Check(Create(fields, "shards.data=256 contrast_every=1")));
+    }
+
+    /// <summary>These ranges have more values than an int can count.</summary>
+    [Theory]
+    [InlineData("int_uniform", ParameterPath.MaxExactInteger, 1)]
+    [InlineData("uniform", 1e6, 1e-6)]
+    [InlineData("uniform", 1e6, 1e6)]
+    public void A_search_reaches_the_end_of_the_largest_range(string distribution, double max, double step)
+    {
+        var range = new ParameterSpec
+        {
+            Distribution = distribution,
+            Min = 0,
+            Max = max,
+            Step = step,
+        };
+        Assert.Equal(1, new Dimension("x", range).ValueAt(1).NumberValue / max, tolerance: 1e-6);
+    }
+
+    [Fact]
+    public void The_speed_is_right_after_the_most_samples_between_two_reports()
+    {
+        var (batch, steps, now) = ((int)Largest("trial.batch_size"), (int)Largest("trial.report_every"), 0L);
+        var metrics = new StepMetrics(batch, () => new Dictionary<string, double>(), () => now);
+        for (var step = 0; step < steps; step++)
+        {
+            metrics.BeginStep();
+            now += System.Diagnostics.Stopwatch.Frequency;
+            metrics.EndStep(isRead: false);
+        }
+
+        Assert.Equal(batch, metrics.Latest[MetricNames.SamplesPerS], tolerance: 1e-6);
+    }
+
+    private static double Largest(string path) =>
+        SweepFields.All.Single(field => field.Path == path).Rule switch
+        {
+            FieldRule.Range range => range.BelowMax ? Math.BitDecrement(range.Max) : range.Max,
+            FieldRule.Numbers numbers => numbers.Members.Max(),
+            _ => throw new InvalidOperationException($"{path} has no limit"),
+        };
+
+    /// <summary>Returns a sweep of a tiny trial, with its defaults.</summary>
+    private static SweepSpec Create(string largest, string trial)
+    {
+        var spec = new SweepSpec { Name = "limits", Trial = new TrialSpec() };
+        var settings = $"dataset.name=modes model.width=1 model.latent_dim=2 batch_size=2 negatives=2 {trial}";
+        foreach (
+            var setting in settings.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(one => one.Split('='))
+        )
+        {
+            Set($"trial.{setting[0]}", ParameterPath.ParseValue(setting[1]));
+        }
+
+        Array.ForEach(largest.Split(' '), path => Set(path, Value.ForNumber(Largest(path))));
+        if (spec.Limits is not null)
+        {
+            spec.Parameters["tau"] = new ParameterSpec
+            {
+                Distribution = "uniform",
+                Min = 1,
+                Max = 2,
+            };
+        }
+
+        return SweepDefaults.Apply(spec);
+
+        void Set(string path, Value value)
+        {
+            var field = SweepFields.Paths.Find(path)!;
+            SweepFields.Paths.Set(
+                spec,
+                path,
+                field.FieldType == FieldType.UInt64 ? ulong.MaxValue : ParameterPath.Convert(field, value)!
+            );
+        }
+    }
+
+    private static TrainingConfig Parse(SweepSpec spec) =>
+        TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
+
+    /// <summary>Trains one step, and saves a checkpoint with its picture and its metrics.</summary>
+    private static void Train(SweepSpec spec)
+    {
+        var config = Parse(spec);
+        Dataset data = config.Unpaired is null
+            ? Modes.Create(config.Model.ImageSize, config.Model.Channels)
+            : UnpairedTrials.Waves;
+        using var folder = new TrainingFolder { Data = data };
+        Assert.Equal(1, folder.Run(config with { Steps = 1 }, workers: 1).Step);
+        Assert.All(Assert.Single(folder.Written).Metrics, metric =>
+            Assert.True(double.IsFinite(metric.Value), metric.Key)
+        );
+    }
+
+    private static void TrainAndCountUpdates(SweepSpec spec)
+    {
+        Train(spec);
+
+        // Batches and updates are numbered with an int, which is also a counter of the random numbers.
+        Assert.InRange((long)spec.Trial.Steps * Rules.Tasks.UpdatesPerStep(spec.Trial), 1, int.MaxValue);
+    }
+
+    /// <summary>Each network is either refused, or the length of its buffer is right. Nothing is allocated.</summary>
+    private static void CountWeights(SweepSpec spec)
+    {
+        var model = Parse(spec).Model;
+        Func<TensorLayout>[] networks =
+        [
+            () => new Training.Tasks.ClassConditional.Generator(model, 1000).Parameters,
+            () => new Training.Tasks.ClassConditional.Discriminator(model, 1000).Parameters,
+            () => new UNet(model, 3).Parameters,
+            () => new ResNetEncoder(model).Parameters,
+            () => new Training.Tasks.Unpaired.Generator(model).Parameters,
+            () => new Training.Tasks.Unpaired.ContentEncoder(model).Parameters,
+            () => new Training.Tasks.Unpaired.AttributeEncoder(model).Parameters,
+        ];
+        Assert.All(networks, create =>
+        {
+            try
+            {
+                var layout = create();
+                Assert.InRange(layout.Tensors.Sum(tensor => tensor.Elements), 1, layout.Length);
+            }
+            catch (TrainingConfigException e)
+            {
+                Assert.Mentions(e.Message, "trial.model.width");
+            }
+        });
+    }
+
+    private static void ReadImages(SweepSpec spec)
+    {
+        using var tree = new ImageTree().Add("a/0.png", 1, 8, 8).Add("a/1.png", 2, 8, 8);
+        var images = DatasetCatalog.Open(DatasetRequest.For(spec.Trial, Split.Train, null) with { Path = tree.Root });
+        var image = new float[images.ImageLength];
+        ((LabelledImages)images).CopyImage(1, image);
+        Assert.Equal(spec.Trial.Dataset.LoadSize, images.Preparation!.LoadSize);
+        Assert.All(image, value => Assert.InRange(value, -1, 1));
+    }
+
+    /// <summary>A worker computes a step's part of an evaluation alone, with the most features and pixels.</summary>
+    private static void GatherLargestPart(SweepSpec spec)
+    {
+        var pixels = SampleBins.Dimensions(3 * 256 * 256, seed: 0).Length;
+        var shape = new EvaluationShape(ExportedFeatures.MostFeatures, pixels, true, true, true, true);
+        var plan = EvaluationPlan.Create(
+            TestTrials.Modes,
+            TestTrials.Modes.Classes,
+            spec.Trial.Evaluation.Samples,
+            seed: 0
+        );
+        Assert.Equal(spec.Trial.Evaluation.Samples, plan.Chunks.Sum(chunk => chunk.Rows));
+        var parts = EvaluationCall.SplitIntoSteps(
+            EvaluationCall.CreateAll(plan, shape),
+            spec.Trial.Evaluation.ImagesPerStep
+        );
+        var record = new byte[1 + parts.Max(part => part.Sum(call => call.Bytes(shape)))];
+        var lengths = Ranks.Run(workers: 2, communicator =>
+            communicator
+                .GatherRecords(new Operation(0, 0), communicator.Rank == 0 ? record : [], rank =>
+                    rank == 0 ? record.Length : 0
+                )[0]
+                .Length
+        );
+        Assert.Equal([record.Length, record.Length], lengths);
+    }
+
+    /// <summary>The most trials, each with all metrics, long texts and ten parameters, fit into one message.</summary>
+    private static void MeasureLargestSweep(SweepSpec spec)
+    {
+        Assert.Equal(spec.Limits.MaxTrials, TrialCount.Maximum(spec));
+        Assert.InRange(TimeSpan.FromHours(spec.Limits.MaxHours + spec.Limits.MaxTrialHours).TotalDays, 1, 10_000);
+        var (text, metrics) = (new string('x', 200), KnownMetrics.All.ToDictionary(name => name, _ => 0.5));
+        var trial = new Trial
+        {
+            Id = text,
+            Reason = text,
+            SearchReason = text,
+            StoppingReason = text,
+            Sample = text,
+            Metrics = { metrics },
+            Parameters = { ParameterPath.All.Take(10).ToDictionary(path => path, _ => Value.ForNumber(0.5)) },
+            Checkpoint = new Checkpoint
+            {
+                TrialId = text,
+                Path = text,
+                WeightsSha256 = text,
+                StateSha256 = text,
+                Metrics = { metrics },
+            },
+        };
+        Assert.InRange((long)trial.CalculateSize() * spec.Limits.MaxTrials, 1, SweepLimits.MaxBytes);
+    }
+
+    private static void EstimateStopping(SweepSpec spec) =>
+        Assert.All(StoppingRules.All, rule =>
+            Assert.InRange(rule.Rule.EstimateSteps(spec.Trial.Steps, Curves.Create(spec, [])).Share, 1e-3, 1)
+        );
+}
