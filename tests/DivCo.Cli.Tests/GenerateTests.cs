@@ -120,7 +120,7 @@ public sealed class GenerateTests : IDisposable
         }.Write(At("model"));
         WriteImage("in/a.png", 32, 32);
         WriteImage("in/huge.png", 8000, 8000, isBlank: true);
-        Assert.Mentions(await Refuse(1, checkpoint, "--input", At("in")), "huge.png", "8000", "GiB", "GiB", "--size");
+        Assert.Mentions(await Refuse(1, checkpoint, "--input", At("in")), "huge.png", "8000", "GB", "GB", "--size");
         Assert.False(Directory.Exists(At("refused")));
     }
 

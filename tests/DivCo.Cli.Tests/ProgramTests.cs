@@ -92,7 +92,7 @@ public sealed class ProgramTests : IDisposable
         Dictionary<string, string> small = new() { ["DOTNET_GCHeapHardLimit"] = "0x10000000" };
         var call = await RunAsync(AppContext.BaseDirectory, small, "evaluate", checkpoint, "--samples", "100000");
         Assert.Equal(1, call.Code);
-        Assert.Mentions(call.Error, "100000", "0.34 GiB", "0.25 GiB");
+        Assert.Mentions(call.Error, "100000", "MB", "269 MB");
     }
 
     [Fact]

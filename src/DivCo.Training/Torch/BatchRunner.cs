@@ -1,4 +1,4 @@
-using System.Globalization;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Torch;
 
@@ -10,8 +10,6 @@ namespace DivCo.Training.Torch;
 /// <param name="Abort">Stops the work after the running batches.</param>
 public sealed record BatchRunner(int Threads, CancellationToken Abort)
 {
-    private const double Gibi = 1 << 30;
-
     /// <summary>Computes on the calling thread, and can't be cancelled.</summary>
     public static BatchRunner Inline { get; } = new(1, CancellationToken.None);
 
@@ -29,10 +27,7 @@ public sealed record BatchRunner(int Threads, CancellationToken Abort)
         if (needed > available)
         {
             throw new InsufficientMemoryException(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"{work} needs about {needed / Gibi:0.0#} GiB of memory, but there are only {available / Gibi:0.0#} GiB; {advice}"
-                )
+                $"{work} needs about {CountText.FormatBytes(needed)} of memory, but there are only {CountText.FormatBytes(available)}; {advice}"
             );
         }
     }

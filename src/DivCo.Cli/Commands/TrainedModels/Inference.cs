@@ -78,8 +78,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     /// <inheritdoc cref="BatchRunner.CheckMemory"/>
     public BatchRunner FitIntoMemory(long pixels, string work, string advice = "use a device with more memory")
     {
-        var memory =
-            Device == ComputeDevice.Cpu ? BatchRunner.HostMemory : GpuDriver.Read().Gpus.Min(gpu => gpu.MemoryBytes);
+        var memory = Device == ComputeDevice.Cpu ? BatchRunner.HostMemory : GpuDriver.Start([]).Gpus[0].MemoryBytes;
         var weights = Checkpoint.Snapshot.AveragedWeights.Sum(tensor => (long)tensor.Values.Length * sizeof(float));
         var batch = pixels * ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
         BatchRunner.CheckMemory(weights + batch, memory, work, advice);
