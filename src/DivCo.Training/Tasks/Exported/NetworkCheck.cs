@@ -73,7 +73,8 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string)"/>, and generates with it.
+    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string)"/>. A generator also makes
+    /// sample images.
     /// </summary>
     /// <param name="network">A network that a task has opened on <paramref name="device"/>.</param>
     /// <param name="device">The device, with the trial's precision.</param>
@@ -98,10 +99,10 @@ public static class NetworkCheck
                 "use other operators there",
                 withR1 ? "set r1: 0" : null,
                 isBf16 ? "use precision: float32" : null,
-                device.IsCpu ? null : "train on CPUs (--devices cpu)",
+                device.IsCpu || withR1 ? null : "train on CPUs (--devices cpu)",
             ];
             throw new ExportedNetworkException(
-                $"{network.FindLayer(e)} fails on {device}: {Quote(e)}; {string.Join(", or ", fixes.OfType<string>())}",
+                $"{network.FindLayer(e)} fails on {device}: {Quote(e).TrimEnd('.')}; {string.Join(", or ", fixes.OfType<string>())}",
                 e
             );
         }
@@ -109,12 +110,14 @@ public static class NetworkCheck
         void Train(FlatTensors parameters, CallBuffers statistics)
         {
             Tensor[] inputs = [.. network.TaskInputs.Select(input => CreateInput([_rows[0], .. input.Shape], device))];
-            _ = device.Evaluate(() =>
-                network.Call(parameters.Constants, statistics with { Result = null, Masks = null }, inputs)
-            );
 
             // Real images are float32. Generated ones have the generator's type, and the gradient must reach them.
             var images = network.TaskInputs[0].Name == "images" ? inputs[0].requires_grad_() : null;
+            if (images is null)
+            {
+                _ = device.Evaluate(() => network.Call(parameters.Constants, new(statistics.Kept, null), inputs));
+            }
+
             List<Tensor> terms = [];
             using (device.Forward())
             {
