@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
@@ -11,6 +10,7 @@ namespace DivCo.Training;
 /// <summary>
 /// The part of a training that saves its state in checkpoints. The training thread only copies the state. A background thread writes the copy and
 /// does nothing else, so the weights never wait for a picture or a metric. <see cref="CheckpointResults"/> adds those afterwards.
+/// Only one copy exists at a time: the next checkpoint waits until the previous one is on disk.
 /// </summary>
 internal sealed class CheckpointRecorder : IDisposable
 {
@@ -21,17 +21,14 @@ internal sealed class CheckpointRecorder : IDisposable
     private readonly CancellationTokenSource _leaving = new();
     private readonly KeyValuePair<string, object?> _device;
     private readonly ActivityContext _trace;
-    private readonly IReadOnlyDictionary<string, ReadOnlyMemory<byte>> _networks;
-
-    /// <summary>State copies whose memory can be reused. At most two copies exist: one is queued and one is being written.</summary>
-    private readonly ConcurrentBag<StateCopy> _free = [];
+    private readonly Task<IReadOnlyDictionary<string, ReadOnlyMemory<byte>>> _networks;
 
     public CheckpointRecorder(TrainingRun run)
     {
         (_run, _state, _quorum) = (run, run.Replica.State, run.Communicator.Quorum);
         _device = new(TrainingTelemetry.Device, _quorum.Members[run.Communicator.Rank]);
         _trace = Activity.Current is { Recorded: true } current ? current.Context : default;
-        _networks = NetworkOutline.CreateAll(run.Replica.Config.Model);
+        _networks = _writer.Enqueue(() => NetworkOutline.CreateAll(run.Replica.Config.Model));
         _writer.Enqueue(run.Checkpoints.RemoveUnfinished);
     }
 
@@ -46,8 +43,8 @@ internal sealed class CheckpointRecorder : IDisposable
     public Task<WrittenCheckpoint?> Save(IReadOnlyDictionary<string, double> metrics, CancellationToken abort)
     {
         var start = Stopwatch.GetTimestamp();
-        Wait(unfinished: 1, abort);
-        var copy = _free.TryTake(out var used) ? used : new StateCopy(_state);
+        Flush(abort);
+        var copy = new StateCopy(_state);
         copy.CopyFrom(_state);
         var waited = Stopwatch.GetElapsedTime(start);
         Waited += waited;
@@ -57,7 +54,11 @@ internal sealed class CheckpointRecorder : IDisposable
 
     /// <summary>Waits until all checkpoints are on disk.</summary>
     /// <exception cref="CheckpointException">A checkpoint couldn't be written.</exception>
-    public void Flush(CancellationToken abort) => Wait(unfinished: 0, abort);
+    public void Flush(CancellationToken abort) =>
+        _run.Output.WaitForWriter(
+            timeout => _writer.Wait(unfinished: 0, timeout, abort),
+            $"cannot write to {_run.Checkpoints.Root} yet: the file system is slow or doesn't respond"
+        );
 
     /// <summary>Writes the queued checkpoints, but no longer retries failed writes, because the training has ended or continues elsewhere.</summary>
     public void Dispose()
@@ -65,17 +66,7 @@ internal sealed class CheckpointRecorder : IDisposable
         _leaving.Cancel();
         _writer.Dispose();
         _leaving.Dispose();
-        foreach (var copy in _free)
-        {
-            copy.Dispose();
-        }
     }
-
-    private void Wait(int unfinished, CancellationToken abort) =>
-        _run.Output.WaitForWriter(
-            timeout => _writer.Wait(unfinished, timeout, abort),
-            $"cannot write to {_run.Checkpoints.Root} yet: the file system is slow or doesn't respond"
-        );
 
     private WrittenCheckpoint Write(StateCopy copy, IReadOnlyDictionary<string, double> metrics)
     {
@@ -98,12 +89,15 @@ internal sealed class CheckpointRecorder : IDisposable
                 _run.Replica.Dataset.Sha256,
                 (_run.Replica.Dataset as LabelledImages)?.ClassNames,
                 _run.Replica.IsInexact,
-                _networks,
+                _networks.GetAwaiter().GetResult(),
                 _run.Replica.Dataset.Preparation
             );
             TorchRuntime.EnterThread();
-            var snapshot = copy.ToSnapshot();
-            var written = _run.Output.WriteWithRetry(() => _run.Checkpoints.Write(snapshot, facts), _leaving.Token);
+            var (weights, moments) = copy.Canonical;
+            var written = _run.Output.WriteWithRetry(
+                () => _run.Checkpoints.Write(copy.Step, weights.Write, moments.Write, facts),
+                _leaving.Token
+            );
             TrainingTelemetry.CheckpointWrites.Record(Stopwatch.GetElapsedTime(start).TotalSeconds, _device);
             TrainingTelemetry.CheckpointSizes.Record(written.Manifest.Files.Values.Sum(file => file.Bytes), _device);
             TrainingTelemetry.CheckpointTime.Record(written.Manifest.WrittenAt.ToUnixTimeMilliseconds() / 1e3, _device);
@@ -111,7 +105,7 @@ internal sealed class CheckpointRecorder : IDisposable
         }
         finally
         {
-            _free.Add(copy);
+            copy.Dispose();
         }
     }
 }

@@ -28,7 +28,6 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     private readonly CancellationTokenSource _leaving = new();
     private readonly GanTask _task = run.Replica.State.Task;
     private EnergyDistance? _energy;
-    private FlatTensors[]? _weights;
 
     /// <summary>Total time that the training thread has spent in <see cref="Wait"/>.</summary>
     public TimeSpan Waited { get; private set; }
@@ -76,15 +75,17 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         Cancel();
         _thread.Dispose();
         _leaving.Dispose();
-        Array.ForEach(_weights ?? [], tensors => tensors.Dispose());
     }
 
     /// <summary>Copies the weights that generate a checkpoint's images from disk into <paramref name="tensors"/>.</summary>
-    public static void Load(WrittenCheckpoint checkpoint, IEnumerable<FlatTensors> tensors)
-    {
-        var state = new CanonicalState(tensors.Select(group => (group, "")));
-        state.Assign(state.Match(CheckpointFolder.LoadAveragedWeights(checkpoint)));
-    }
+    public static void Load(WrittenCheckpoint checkpoint, IEnumerable<FlatTensors> tensors) =>
+        CheckpointReader.ReadInto(
+            new CanonicalFile(tensors),
+            checkpoint.Path,
+            CheckpointReader.WeightsFile,
+            checkpoint.Manifest,
+            averaged: true
+        );
 
     /// <summary>Queues a job that adds a result. It returns null if the checkpoint is gone or damaged.</summary>
     private Task<WrittenCheckpoint?> Enqueue(
@@ -121,10 +122,8 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
-        _weights ??= [.. _task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device))];
+        var images = GenerateSamples(checkpoint);
         _energy ??= EnergyDistance.For(run.Replica.Dataset, _task.PictureConditions);
-        Load(checkpoint, _weights);
-        var images = FixedSamples.Generate(_task, _weights, run.Replica.Config.Seed, _leaving.Token);
         var rows = _task.PictureConditions.Count;
         var metrics = new Dictionary<string, double>
         {
@@ -138,6 +137,22 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             WritePicture(PicturePath(checkpoint), png);
             return CheckpointFolder.AddSampleMetrics(checkpoint, metrics);
         });
+    }
+
+    /// <summary>Generates the sample images of a checkpoint. Its weights take up the device's memory only during this call.</summary>
+    private float[] GenerateSamples(WrittenCheckpoint checkpoint)
+    {
+        List<FlatTensors> weights = [];
+        try
+        {
+            weights.AddRange(_task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
+            Load(checkpoint, weights);
+            return FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token);
+        }
+        finally
+        {
+            weights.ForEach(tensors => tensors.Dispose());
+        }
     }
 
     /// <summary>Writes a result unless the run has ended. If the disk is full, retries only the write, not the computation.</summary>

@@ -4,38 +4,33 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>
-/// A copy of the training state, made between two steps. The training waits only until the state is copied on the device. Then any thread can
-/// transfer the copy to the host while the training continues. Later copies reuse the same memory.
+/// A copy of the training state in host memory, even if the trial trains on a GPU. Any thread can read the copy while the training continues.
 /// </summary>
 internal sealed class StateCopy : IDisposable
 {
-    private readonly Group[] _weights;
-    private readonly Group[] _moments;
-    private readonly GpuDownload? _download;
+    /// <summary>Size from which on a copy's memory goes back to the system. For smaller copies, that would cost more time than it's worth.</summary>
+    private const long LargeBytes = 64 << 20;
 
+    private readonly FlatTensors[] _tensors;
+
+    /// <summary>Allocates the memory for a state of this trial.</summary>
     public StateCopy(TrainingState state)
     {
-        _weights =
-        [
-            .. state.Weights.Select(weights => new Group(
-                new FlatTensors(weights.Tensors.Layout, weights.Tensors.Device),
-                weights.Suffix
-            )),
-        ];
-        _moments =
-        [
-            .. state.Moments.Select(moment => new Group(
-                new FlatTensors(moment.Tensors.Layout, moment.Tensors.Device),
-                moment.Suffix
-            )),
-        ];
-        _download = _weights[0].Tensors.Device.OpenDownload();
+        var (weights, moments) = (Allocate(state.Weights), Allocate(state.Moments));
+        _tensors = [.. weights.Concat(moments).Select(group => group.Tensors)];
+        Canonical = new CanonicalState(new CanonicalFile(weights), new CanonicalFile(moments));
+
+        static (FlatTensors Tensors, string Suffix)[] Allocate(
+            IEnumerable<(FlatTensors Tensors, string Suffix)> groups
+        ) => [.. groups.Select(group => (new FlatTensors(group.Tensors.Layout, ComputeDevice.Cpu), group.Suffix))];
     }
+
+    public CanonicalState Canonical { get; }
 
     /// <summary>Number of completed steps in the copied state.</summary>
     public int Step { get; private set; }
 
-    /// <summary>Copies the current state of the trial for which this object was created.</summary>
+    /// <summary>Copies the current state of the trial for which this object was created. Waits until the device has computed it.</summary>
     /// <exception cref="InvalidOperationException">The state is in the middle of a step.</exception>
     public void CopyFrom(TrainingState state)
     {
@@ -47,62 +42,27 @@ internal sealed class StateCopy : IDisposable
         }
 
         Step = state.Step;
-        foreach (
-            var (group, tensors) in _weights
-                .Zip(state.Weights.Select(weights => weights.Tensors))
-                .Concat(_moments.Zip(state.Moments.Select(moment => moment.Tensors)))
-        )
+        foreach (var (copy, original) in _tensors.Zip(state.Weights.Concat(state.Moments)))
         {
-            group.Tensors.CopyFrom(tensors);
+            copy.CopyFrom(original.Tensors);
         }
-
-        _download?.Mark();
     }
 
-    /// <summary>Returns the copy in the form of a checkpoint, in host memory that the next call overwrites.</summary>
-    public TrainingSnapshot ToSnapshot() =>
-        new(
-            Step,
-            [.. _weights.SelectMany(group => group.Read(_download))],
-            [.. _moments.SelectMany(group => group.Read(_download))]
-        );
+    /// <summary>Overwrites the tensors of the state with those of this copy.</summary>
+    public void CopyTo(TrainingState state)
+    {
+        foreach (var (copy, original) in _tensors.Zip(state.Weights.Concat(state.Moments)))
+        {
+            original.Tensors.CopyFrom(copy);
+        }
+    }
 
     public void Dispose()
     {
-        _download?.Dispose();
-        foreach (var group in _weights.Concat(_moments))
+        Array.ForEach(_tensors, tensors => tensors.Dispose());
+        if (Canonical.Bytes >= LargeBytes)
         {
-            group.Tensors.Dispose();
-        }
-    }
-
-    private sealed record Group(FlatTensors Tensors, string Suffix)
-    {
-        private float[]? _values;
-
-        public IEnumerable<TensorRecord> Read(GpuDownload? download)
-        {
-            var (layout, values) = (
-                Tensors.Layout,
-                _values ??= GC.AllocateUninitializedArray<float>(Tensors.Layout.Length)
-            );
-            if (download is null)
-            {
-                Tensors.Read(0, values);
-            }
-            else
-            {
-                download.Read(Tensors.Buffer, values);
-            }
-
-            return layout.Tensors.Select(
-                (tensor, i) =>
-                    new TensorRecord(
-                        tensor.Name + Suffix,
-                        tensor.Shape,
-                        values.AsMemory(layout.Offsets[i], tensor.Length)
-                    )
-            );
+            TorchRuntime.ReleaseMemory();
         }
     }
 }

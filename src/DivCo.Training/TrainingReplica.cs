@@ -10,25 +10,33 @@ namespace DivCo.Training;
 /// <summary>
 /// One device's copy of a trial's state: weights, running statistics, optimizer moments and the number of updates. The replica is kept when the
 /// trial's set of workers changes. Between two runs of the training loop, it has the state after its last complete update, which may be in the middle
-/// of a step. A new state is first read into a second buffer and verified, so a faulty state changes nothing.
+/// of a step. A faulty checkpoint or transfer changes nothing: see <see cref="Overwrite"/>.
 /// </summary>
 /// <remarks>
-/// Only the device's own thread may use the replica. Other threads may call <see cref="Write"/> and <see cref="Sha256"/> while the replica isn't
-/// changing.
+/// Only the device's own thread may use the replica. Once it has a state, other threads may call <see cref="Write"/> and
+/// <see cref="Sha256"/> while the replica isn't changing.
 /// </remarks>
 public sealed class TrainingReplica : IDisposable
 {
-    private TrainingState _state;
+    private readonly TrainingState _state;
     private ReplicaEvaluation? _evaluation;
     private CheckpointResults? _results;
     private long _loadedUpdates = -1;
 
-    /// <summary>Creates the state at the start of a trial: the initial weights for its seed, and no updates.</summary>
+    /// <summary>False until the tensors were drawn, loaded or received. Until then, their values mean nothing.</summary>
+    private bool _isFilled;
+
+    /// <summary>
+    /// Creates the state at the start of a trial: the initial weights for its seed, and no updates. The weights are drawn when they are first
+    /// needed, so never if another state replaces them before.
+    /// </summary>
     /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
     public TrainingReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
         (Config, Dataset, Device) = (config, dataset, device.WithPrecision(config.Precision));
-        _state = Begin();
+        TorchRuntime.Initialise();
+        TorchRuntime.EnterThread();
+        _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device), config.Optimizer);
     }
 
     public TrainingConfig Config { get; }
@@ -54,7 +62,18 @@ public sealed class TrainingReplica : IDisposable
     /// </summary>
     public IReadOnlyList<StepReport> RecentReports => Recent.All;
 
-    internal TrainingState State => _state;
+    internal TrainingState State
+    {
+        get
+        {
+            if (!_isFilled)
+            {
+                Reset();
+            }
+
+            return _state;
+        }
+    }
 
     internal RecentReports Recent { get; } = new();
 
@@ -70,17 +89,17 @@ public sealed class TrainingReplica : IDisposable
     internal bool IsLoaded => _loadedUpdates == Updates;
 
     /// <summary>
-    /// Returns the SHA-256 of the state's canonical bytes, in lower-case hexadecimal digits. The canonical bytes are the number of updates (8 bytes,
-    /// little-endian), then a safetensors file of all weights, running statistics and moments in ordinal order of their names. Workers of a trial
-    /// with the same number of updates have the same hash, whether they computed or received the state.
+    /// Returns a SHA-256 over all weights, running statistics and moments, and the number of updates, in lower-case hexadecimal digits. Workers of
+    /// a trial with the same number of updates have the same hash, whether they computed, loaded or received the state.
     /// </summary>
-    public string Sha256() => _state.Canonical.Sha256(Updates);
+    public string Sha256() => State.Canonical.Sha256(Updates);
 
     /// <summary>Loads the state of a checkpoint.</summary>
     /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>
     /// <param name="trialHash">SHA-256 of the trial that the checkpoint must belong to.</param>
+    /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
     /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
-    public void Load(CheckpointFolder checkpoints, string path, string trialHash)
+    public string Load(CheckpointFolder checkpoints, string path, string trialHash)
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
         if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset.Sha256)
@@ -94,41 +113,37 @@ public sealed class TrainingReplica : IDisposable
         }
 
         var losses = manifest.Metrics.Where(metric => !StepMetrics.IsAuxiliary(metric.Key)).ToDictionary();
-        var snapshot = checkpoints.Load(path, trialHash);
-        try
-        {
-            _state.Restore(snapshot, losses);
-        }
-        catch (InvalidDataException e)
-        {
-            throw new CheckpointException(CheckpointFault.Foreign, path, e.Message, e);
-        }
-
+        Overwrite(state => checkpoints.LoadInto(state, path, manifest));
+        _state.SetProgress((long)manifest.Step * _state.Task.Updates.Count, losses);
         _loadedUpdates = Updates;
         IsInexact =
             manifest.Inexact == true
             || !manifest.HasCurrentArithmetic
             || manifest.HardwareClass != Device.HardwareClass;
         Recent.Replace([]);
+        return CheckpointManifest.StateHash(
+            manifest.WeightsSha256,
+            manifest.Files[CheckpointReader.OptimizerFile].Sha256,
+            Updates
+        );
     }
 
     /// <summary>Resets the replica to the start of the trial.</summary>
     public void Reset()
     {
-        var beginning = Begin();
-        ReplaceResults(null);
-        _state.Dispose();
-        (_state, _loadedUpdates, IsInexact) = (beginning, -1, false);
+        TorchRuntime.EnterThread();
+        _state.Reset(Config.Seed);
+        (_isFilled, _loadedUpdates, IsInexact) = (true, -1, false);
         Recent.Replace([]);
     }
 
     /// <summary>
-    /// Writes <see cref="StateBytes"/> bytes, directly from the tensors, in pieces of at most 1 MiB: the canonical bytes of the state, then the
-    /// newest losses and reports. The replica must not change before the method returns.
+    /// Writes <see cref="StateBytes"/> bytes, directly from the tensors, in pieces: the two files of a checkpoint's tensors, then the newest losses
+    /// and reports. The replica must not change before the method returns.
     /// </summary>
     public void Write(Stream destination)
     {
-        _state.Canonical.Write(Updates, destination.Write);
+        State.Canonical.Write(destination);
         destination.Write(Latest.Encode());
     }
 
@@ -137,7 +152,7 @@ public sealed class TrainingReplica : IDisposable
     /// <param name="bytes">The other replica's <see cref="StateBytes"/>.</param>
     /// <param name="updates">The other replica's <see cref="Updates"/>.</param>
     /// <param name="sha256">The other replica's <see cref="Sha256"/>.</param>
-    /// <param name="abort">Checked before each piece of 1 MiB. A stream that blocks must check the token itself.</param>
+    /// <param name="abort">Checked after the last byte. A stream that blocks must check the token itself.</param>
     /// <exception cref="InvalidDataException">The state doesn't match the announced values, or belongs to other networks.
     /// The message describes the difference.</exception>
     /// <remarks>Exceptions of the stream are passed on unchanged. After any exception, the replica is unchanged.</remarks>
@@ -153,28 +168,27 @@ public sealed class TrainingReplica : IDisposable
             );
         }
 
-        var values = canonical.Read(Fill, updates, sha256);
-        var trailer = new byte[bytes - canonical.Bytes];
-        Fill(trailer);
-        var latest = LatestLosses.Decode(trailer);
-        if (source.ReadByte() >= 0)
+        LatestLosses latest = null!;
+        Overwrite(state =>
         {
-            throw new InvalidDataException($"The state has more bytes than the {bytes} announced.");
-        }
-
-        abort.ThrowIfCancellationRequested();
-        _state.Assign(Array.ConvertAll(values, tensor => (ReadOnlyMemory<float>)tensor), updates, latest.Losses);
-        Recent.Replace(latest.Reports);
-        (_loadedUpdates, IsInexact) = (-1, latest.IsInexact);
-
-        void Fill(Span<byte> destination)
-        {
-            abort.ThrowIfCancellationRequested();
-            if (source.ReadAtLeast(destination, destination.Length, throwOnEndOfStream: false) < destination.Length)
+            state.Read(source, updates, sha256);
+            var trailer = new byte[bytes - canonical.Bytes];
+            if (source.ReadAtLeast(trailer, trailer.Length, throwOnEndOfStream: false) < trailer.Length)
             {
                 throw new InvalidDataException($"The state ended before the {bytes} bytes announced.");
             }
-        }
+
+            latest = LatestLosses.Decode(trailer);
+            if (source.ReadByte() >= 0)
+            {
+                throw new InvalidDataException($"The state has more bytes than the {bytes} announced.");
+            }
+
+            abort.ThrowIfCancellationRequested();
+        });
+        _state.SetProgress(updates, latest.Losses);
+        Recent.Replace(latest.Reports);
+        (_loadedUpdates, IsInexact) = (-1, latest.IsInexact);
     }
 
     /// <summary>Returns the object that evaluates the states of this replica. The first call creates it, and later runs reuse it.</summary>
@@ -201,10 +215,16 @@ public sealed class TrainingReplica : IDisposable
         Device.ReleaseMemory();
     }
 
-    private TrainingState Begin()
+    /// <summary>
+    /// Replaces the tensors. A replica without a state reads directly into them. Otherwise, it reads into a copy first, because its own state may be
+    /// the only one left if the new one is faulty.
+    /// </summary>
+    /// <param name="read">Fills tensors, and throws if they are faulty.</param>
+    private void Overwrite(Action<CanonicalState> read)
     {
-        TorchRuntime.Initialise();
-        TorchRuntime.EnterThread();
-        return new TrainingState(TaskCatalog.Create(Config, Dataset, Device), Config.Optimizer);
+        using var copy = _isFilled ? new StateCopy(_state) : null;
+        read(copy?.Canonical ?? _state.Canonical);
+        copy?.CopyTo(_state);
+        _isFilled = true;
     }
 }

@@ -10,8 +10,8 @@ using static TorchSharp.torch;
 namespace DivCo.Training;
 
 /// <summary>
-/// The complete trained state of a trial: weights, running statistics, optimizer moments, and the number of updates. Only <see cref="Apply"/>,
-/// <see cref="Commit"/> and <see cref="Assign"/> change it. These methods do no I/O, because I/O could fail halfway.
+/// The complete trained state of a trial: weights, running statistics, optimizer moments, and the number of updates. During a run, only
+/// <see cref="Apply"/> and <see cref="Commit"/> change it. These methods do no I/O, because I/O could fail halfway.
 /// </summary>
 internal sealed class TrainingState : IDisposable
 {
@@ -35,7 +35,7 @@ internal sealed class TrainingState : IDisposable
         }
 
         _average = config.Average > 0 ? new RunningAverage(task.Generating, config.Average) : null;
-        Canonical = new CanonicalState([.. Weights, .. Moments]);
+        Canonical = new CanonicalState(new CanonicalFile(Weights), new CanonicalFile(Moments));
     }
 
     public GanTask Task { get; }
@@ -58,7 +58,7 @@ internal sealed class TrainingState : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         _optimizers.Values.SelectMany(optimizer => optimizer.Moments);
 
-    /// <summary>The state as one sequence of bytes.</summary>
+    /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
     /// <summary>
@@ -144,23 +144,27 @@ internal sealed class TrainingState : IDisposable
         }
     }
 
-    /// <exception cref="InvalidDataException">The snapshot belongs to other networks. Nothing was changed.</exception>
-    public void Restore(TrainingSnapshot snapshot, IReadOnlyDictionary<string, double> losses) =>
-        Assign(
-            Canonical.Match(snapshot.Weights.Concat(snapshot.Moments)),
-            (long)snapshot.Step * Task.Updates.Count,
-            losses
-        );
+    /// <summary>Overwrites the state with that at the start of a trial.</summary>
+    public void Reset(ulong seed)
+    {
+        InitialWeights.Draw(Task.State, seed);
+        foreach (var weights in Task.Generating)
+        {
+            _average?.Find(weights)!.CopyFrom(weights);
+        }
 
-    /// <summary>Replaces the state. The caller must have verified all values.</summary>
-    public void Assign(
-        ReadOnlySpan<ReadOnlyMemory<float>> values,
-        long updates,
-        IReadOnlyDictionary<string, double> losses
-    )
+        foreach (var (moments, _) in Moments)
+        {
+            moments.Clear();
+        }
+
+        SetProgress(0, new Dictionary<string, double>());
+    }
+
+    /// <summary>Sets the number of updates and the losses, after all tensors were overwritten.</summary>
+    public void SetProgress(long updates, IReadOnlyDictionary<string, double> losses)
     {
         var newLosses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
-        Canonical.Assign(values);
         _pending.Clear();
         (Updates, _losses) = (updates, newLosses);
     }

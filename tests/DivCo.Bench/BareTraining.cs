@@ -1,5 +1,4 @@
 using DivCo.Training;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
@@ -37,9 +36,7 @@ internal sealed class BareTraining : IDisposable
     /// <summary>Writes the same bytes as a checkpoint's <c>weights.safetensors</c>, so that their hashes can be compared.</summary>
     public void WriteWeights(Stream destination)
     {
-        using var copy = new StateCopy(_state);
-        copy.CopyFrom(_state);
-        Safetensors.Write(destination, copy.ToSnapshot().Weights);
+        _state.Canonical.Weights.Write(destination);
     }
 
     public void Train()

@@ -108,6 +108,21 @@ internal static class Program
                 BenchOptions.Repeats,
             }.WithAction(invoke, CheckpointBench.RunAsync),
             new Command(
+                "memory",
+                "Measure the memory, steps, checkpoints and resumes of a large pix2pix; reference: PyTorch."
+            )
+            {
+                MemoryBench.Python,
+                BenchOptions.Repeats,
+            }.WithAction(invoke, MemoryBench.RunAsync),
+            new Command(MemoryBench.TrialCommand, "Used by 'divco-bench memory': trains or resumes its trial.")
+            {
+                MemoryBench.Folder,
+                MemoryBench.Resume,
+            }
+                .Hidden()
+                .WithAction(invoke, MemoryBench.TrainAsync),
+            new Command(
                 "sweep",
                 "Measure a whole sweep of simulated trials on a real cluster; reference: the time of the trials alone."
             )

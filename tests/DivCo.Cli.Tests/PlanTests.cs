@@ -42,6 +42,24 @@ public sealed class PlanTests : IDisposable
     }
 
     [Fact]
+    public async Task Validate_shows_the_memory_of_the_largest_trial_and_plan_refuses_what_cannot_fit()
+    {
+        const string Huge = "batch_size: 8192, shards: {data: 1}, negatives: 100, contrast_every: 1";
+        Write("model.width: {values: [1024, 4]}", trial: Huge);
+        var json = JsonNode.Parse((await Divco.RunAsync("validate", Sweep, "--output", "json")).LastLine)!;
+        var (gpu, state) = (
+            (long)json["least_memory_bytes"]!["gpu"]!,
+            (long)json["least_memory_bytes"]!["host_of_gpu"]!
+        );
+        Assert.Equal(8192L * 103 * 32 * 32 * 513 * 4, gpu - state);
+
+        Write("model.width: {values: [1024]}", trial: Huge);
+        var plan = await Divco.RunAsync("plan", Sweep, "--results", _folder, "--server", "http://127.0.0.1:1");
+        Assert.Equal(1, plan.Code);
+        Assert.Mentions(plan.Error, "GiB", "trial.batch_size");
+    }
+
+    [Fact]
     public async Task A_plan_counts_on_the_devices_that_a_run_would_take()
     {
         Write(

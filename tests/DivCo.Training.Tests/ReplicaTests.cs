@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using System.Text;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
@@ -57,12 +58,15 @@ public sealed class ReplicaTests
         using var replica = folder.Replica(_config);
         Advance(folder, replica, updates: 2);
         var snapshot = TrainingStateTests.Snapshot(replica.State);
-        using var file = new MemoryStream();
-        var count = new byte[8];
-        BinaryPrimitives.WriteInt64LittleEndian(count, 2);
-        file.Write(count);
-        Safetensors.Write(file, [.. snapshot.Weights, .. snapshot.Moments]);
-        Assert.Equal(Convert.ToHexStringLower(SHA256.HashData(file.ToArray())), replica.Sha256());
+        var lines = $"weights={Hash(snapshot.Weights)}\noptimizer={Hash(snapshot.Moments)}\nstep=2\n";
+        Assert.Equal(Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(lines))), replica.Sha256());
+
+        static string Hash(IReadOnlyList<TensorRecord> tensors)
+        {
+            using var file = new MemoryStream();
+            Safetensors.Write(file, tensors);
+            return Convert.ToHexStringLower(SHA256.HashData(file.ToArray()));
+        }
     }
 
     [Fact]
@@ -71,7 +75,11 @@ public sealed class ReplicaTests
         using var folder = new TrainingFolder();
         using var trained = folder.Replica(_config);
         Ranks.Run(1, communicator => TrainingLoop.Run(folder.Rank(trained, communicator), Cancellation));
-        using var loaded = folder.Replica(_config, folder.Written[^1].Path);
+        using var loaded = folder.Replica(_config);
+        Assert.Equal(
+            trained.Sha256(),
+            loaded.Load(folder.Checkpoints, folder.Written[^1].Path, TrainingFolder.TrialHash)
+        );
         Assert.Equal((trained.Updates, trained.Sha256()), (loaded.Updates, loaded.Sha256()));
         Assert.Equal(["loss_adv", "loss_contra", "loss_d", "loss_g"], loaded.State.Losses.Keys);
         Assert.Equal(trained.State.Losses, loaded.State.Losses);
@@ -131,7 +139,7 @@ public sealed class ReplicaTests
         torn.AsSpan(torn.Length / 2).CopyTo(sent.AsSpan(sent.Length / 2, torn.Length - (torn.Length / 2)));
         Refused(sent, sent.Length, 2, sha256, "SHA-256");
         sent = Sent(source);
-        Refused(sent, sent.Length, 3, sha256, "is from update 2, but the sender announced update 3");
+        Refused(sent, sent.Length, 3, sha256, "SHA-256");
         Refused(sent, sent.Length, 2, before.Length.ToString(), "was announced");
         Refused(sent[..^1], sent.Length, 2, sha256, "ended before");
         Refused([.. sent, 0], sent.Length, 2, sha256, "more bytes than");
@@ -139,7 +147,7 @@ public sealed class ReplicaTests
         Refused(sent, long.MaxValue, 2, sha256, "bytes; expected");
 
         var random = new Random(5);
-        var header = 16 + (int)BinaryPrimitives.ReadInt64LittleEndian(sent.AsSpan(8));
+        var header = 8 + (int)BinaryPrimitives.ReadInt64LittleEndian(sent);
         int[] offsets = [.. Enumerable.Range(0, 16), header - 1, header, sent.Length - 33, sent.Length - 1];
         foreach (var at in offsets.Concat(Enumerable.Range(0, 200).Select(_ => random.Next(sent.Length))))
         {
@@ -183,7 +191,7 @@ public sealed class ReplicaTests
         var error = Assert.Throws<InvalidDataException>(() =>
             source.Receive(new MemoryStream(renamed), renamed.Length, 0, source.Sha256(), Cancellation)
         );
-        Assert.Matches("Generator.layer1.*where this trial's has.*generator.layer1", error.Message);
+        Assert.Mentions(error.Message, "Generator.layer1.weight");
 
         string Refuse(TrainingReplica other) =>
             Assert
@@ -207,6 +215,42 @@ public sealed class ReplicaTests
             receiver.Receive(stream, source.StateBytes, 1, source.Sha256(), abort.Token)
         );
         Assert.Equal((0L, before), (receiver.Updates, receiver.Sha256()));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_damaged_checkpoint_or_transfer_leaves_no_trace_with_or_without_a_state_of_its_own(int updates)
+    {
+        var config = _config with { Optimizer = _config.Optimizer with { Average = 0.9 } };
+        using var folder = new TrainingFolder();
+        using var source = folder.Replica(config);
+        using var receiver = folder.Replica(config);
+        using var untouched = folder.Replica(config);
+        if (updates > 0)
+        {
+            Advance(folder, receiver, updates);
+            Advance(folder, untouched, updates);
+        }
+
+        Ranks.Run(1, communicator => TrainingLoop.Run(folder.Rank(source, communicator), Cancellation));
+
+        // The damage is in the last value, so all other values were read before it's found.
+        var (checkpoint, sent) = (folder.Written[^1].Path, Sent(source));
+        var moments = File.ReadAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"));
+        moments[^1] ^= 1;
+        File.WriteAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"), moments);
+        sent[source.State.Canonical.Bytes - 1] ^= 1;
+
+        var error = Assert.Throws<CheckpointException>(() =>
+            receiver.Load(folder.Checkpoints, checkpoint, TrainingFolder.TrialHash)
+        );
+        Assert.Throws<InvalidDataException>(() =>
+            receiver.Receive(new MemoryStream(sent), sent.Length, source.Updates, source.Sha256(), Cancellation)
+        );
+
+        Assert.Equal(CheckpointFault.Damaged, error.Fault);
+        Assert.Equal(Sent(untouched), Sent(receiver));
     }
 
     private static IEnumerable<FlatTensors> Groups(TrainingState state) =>

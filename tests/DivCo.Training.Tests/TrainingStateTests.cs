@@ -68,15 +68,14 @@ public sealed class TrainingStateTests
         using var wider = New(TestTrials.Config() with { Model = TestTrials.Config().Model with { Width = 8 } });
         Assert.Contains(
             "discriminator.encoder_head.weight",
-            Assert.Throws<InvalidDataException>(() => wider.Restore(Snapshot(state), state.Losses)).Message,
+            Assert.Throws<InvalidDataException>(() => wider.Canonical.Weights.Assign(Snapshot(state).Weights)).Message,
             StringComparison.Ordinal
         );
 
-        var snapshot = Snapshot(state);
-        var incomplete = snapshot with { Moments = (IReadOnlyList<TensorRecord>)[.. snapshot.Moments.Skip(1)] };
+        TensorRecord[] incomplete = [.. Snapshot(state).Moments.Skip(1)];
         Assert.Contains(
             "no such tensor",
-            Assert.Throws<InvalidDataException>(() => state.Restore(incomplete, state.Losses)).Message,
+            Assert.Throws<InvalidDataException>(() => state.Canonical.Moments.Assign(incomplete)).Message,
             StringComparison.Ordinal
         );
     }

@@ -11,7 +11,6 @@ namespace DivCo.Cli.Connection;
 internal static class NetworkUpload
 {
     private const int ChunkBytes = 1 << 20;
-    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(10);
 
     /// <returns>The spec with the SHA-256 of each file instead of its path.</returns>
     /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
@@ -47,9 +46,10 @@ internal static class NetworkUpload
             await using var file = File.OpenRead(path);
             var sha256 = Convert.ToHexStringLower(await SHA256.HashDataAsync(file, cancel));
             file.Position = 0;
+            var timeout = TimeSpan.FromMinutes(10, seconds: file.Length >> 20); // one more second for each MiB
             using var call = connection.Networks.Upload(
                 new CallOptions(
-                    deadline: TimeProvider.System.GetUtcNow().UtcDateTime + _timeout,
+                    deadline: TimeProvider.System.GetUtcNow().UtcDateTime + timeout,
                     cancellationToken: cancel
                 )
             );

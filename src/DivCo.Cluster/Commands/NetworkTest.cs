@@ -11,8 +11,6 @@ internal static class NetworkTest
     /// <summary>The command of divco that the child process runs. It calls <see cref="RunHere"/>.</summary>
     public const string Command = "test-network";
 
-    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
-
     /// <summary>Tests a network in a child process.</summary>
     /// <returns>
     /// Error: the reasons why the network can't be trained, or null if it can. Each line completes a sentence that starts with the file's name.
@@ -21,7 +19,8 @@ internal static class NetworkTest
     public static async Task<(string? Error, string Remark)> RunAsync(string path, CancellationToken cancel)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        timeout.CancelAfter(_timeout);
+        var minutes = 2 + (File.Exists(path) ? new FileInfo(path).Length >> 27 : 0); // one more for each 128 MiB
+        timeout.CancelAfter(TimeSpan.FromMinutes(minutes));
         try
         {
             var end = await ChildProcess.RunAsync([Command, path], [], dataRoot: null, timeout.Token);
@@ -29,10 +28,7 @@ internal static class NetworkTest
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
-            return (
-                $"two calls and a gradient take longer than {_timeout.TotalMinutes} minutes; make the network smaller",
-                ""
-            );
+            return ($"two calls and a gradient take longer than {minutes} minutes; make the network smaller", "");
         }
     }
 

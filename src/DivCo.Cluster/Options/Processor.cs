@@ -8,7 +8,16 @@ internal static class Processor
     public static string Model => _model.Value;
 
     /// <summary>Memory that this process may use: the machine's, or the limit of its container.</summary>
-    public static long MemoryBytes => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+    /// <remarks>In a container, .NET counts only 75 % of the limit as available. Its threshold for a high load is 90 % of the whole limit.</remarks>
+    public static long MemoryBytes
+    {
+        get
+        {
+            var info = GC.GetGCMemoryInfo();
+            var (available, threshold) = (info.TotalAvailableMemoryBytes, info.HighMemoryLoadThresholdBytes);
+            return available >= threshold ? available : threshold / 9 * 10;
+        }
+    }
 
     private static string? ReadField(string file, string name)
     {

@@ -78,6 +78,12 @@ public sealed record CheckpointEntry(
         return history;
     }
 
+    /// <summary>
+    /// Returns true if the trial doesn't verify this checkpoint of its record for a quorum, because it's the first quorum that could load it. So a
+    /// resume reads the files only once: workers verify what they load. If a worker finds damage, the next quorum verifies all checkpoints first.
+    /// </summary>
+    internal bool IsVerifiedByLoading(uint quorumEpoch) => quorumEpoch == Epoch + 1;
+
     internal TrainedState ToTrainedState() => new(Step, Epoch, HardwareClass, Arithmetic, IsInexact);
 
     /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>

@@ -65,6 +65,7 @@ internal sealed record FoundCheckpoints(
 internal sealed record UnusableCheckpoint(string Name, CheckpointFault Fault, string Reason);
 
 /// <summary>Reader of one trial's checkpoint folder. A waiting trial asks every second, so the bytes are only verified again after a change.</summary>
+/// <remarks>The reader leaves some checkpoints to the workers: see <see cref="CheckpointEntry.IsVerifiedByLoading"/>.</remarks>
 internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time)
 {
     private readonly CheckpointFolder _folder = new(folders.Checkpoints, time);
@@ -81,8 +82,17 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time)
         var key = $"{order.TrialHash} {order.Run} {state.Quorum.Epoch} {string.Join(' ', names)}";
         if (_last is not { } last || last.Key != key || last.Found.Unusable.Any(IsTemporary))
         {
-            var found = FoundCheckpoints.Read(names, state.GetKnownCheckpoints(), name =>
-                CheckpointEntry.From(_folder.FindIntact(name, order.TrialHash))
+            // A trial that has its last checkpoint only runs to repair it.
+            var known = state.GetKnownCheckpoints();
+            var next = state.Quorum.Phase == QuorumPhase.Halting ? state.Quorum.Epoch : state.Quorum.Epoch + 1;
+            var found = FoundCheckpoints.Read(names, known, name =>
+                CheckpointEntry.From(
+                    known.Any(entry =>
+                        entry.Name == name && entry.Step < order.Trial.Steps && entry.IsVerifiedByLoading(next)
+                    )
+                        ? _folder.Find(name, order.TrialHash)
+                        : _folder.FindIntact(name, order.TrialHash)
+                )
             );
             _last = (key, found);
         }

@@ -1,188 +1,175 @@
-using System.Buffers.Binary;
 using System.Runtime.InteropServices;
-using System.Security.Cryptography;
-using System.Text;
 using DivCo.Training.Torch;
+using Entry = DivCo.Training.Checkpoints.SafetensorsHeader.Entry;
 
 namespace DivCo.Training.Checkpoints;
 
 /// <summary>
-/// A training state as a sequence of bytes. Equal states give equal bytes, no matter which workers trained them, or when. The sequence starts with
-/// the number of updates (optimizer steps) in 8 bytes, little-endian. A safetensors file follows, with all weights, running statistics and optimizer
-/// moments in ordinal order of their names. The state is converted in pieces, so sending or hashing it needs no second copy.
+/// A training state as the two safetensors files of a checkpoint. Equal states give equal bytes, no matter which workers trained them, or when.
+/// Workers send each other the same two files, one after the other.
 /// </summary>
-internal sealed class CanonicalState
+/// <param name="Weights">All weights and running statistics.</param>
+/// <param name="Moments">The moments of all optimizers.</param>
+internal sealed record CanonicalState(CanonicalFile Weights, CanonicalFile Moments)
 {
-    private const int PieceLength = (1 << 20) / sizeof(float);
+    /// <summary>Length of both files in bytes, the same for all states of a trial.</summary>
+    public long Bytes => Weights.Bytes + Moments.Bytes;
 
-    private readonly (string Name, FlatTensors Tensors, int Index)[] _entries;
-
-    /// <summary>
-    /// The length of the safetensors header, then the header itself. The header contains only names and shapes, so it's the same for all states of a
-    /// trial.
-    /// </summary>
-    private readonly byte[] _header;
-
-    /// <param name="tensors">
-    /// All tensors in the state, in groups. Each group has a suffix that is added to the names of its tensors, such as <c>.average</c>.
-    /// </param>
-    public CanonicalState(IEnumerable<(FlatTensors Tensors, string Suffix)> tensors)
+    /// <summary>Writes both files. The state must not change during the call.</summary>
+    public void Write(Stream destination)
     {
-        _entries =
-        [
-            .. tensors
-                .SelectMany(group =>
-                    group.Tensors.Layout.Tensors.Select(
-                        (tensor, index) => (Name: tensor.Name + group.Suffix, group.Tensors, index)
-                    )
-                )
-                .OrderBy(entry => entry.Name, StringComparer.Ordinal),
-        ];
-        var json = SafetensorsHeader.Encode(
-            _entries.Select(entry => new SafetensorsHeader.Entry(entry.Name, ShapeOf(entry), LengthOf(entry)))
-        );
-        var prefix = new byte[sizeof(ulong)];
-        BinaryPrimitives.WriteUInt64LittleEndian(prefix, (ulong)json.Length);
-        _header = [.. prefix, .. json];
-        Bytes = sizeof(long) + _header.Length + _entries.Sum(entry => (long)LengthOf(entry) * sizeof(float));
+        Weights.Write(destination);
+        Moments.Write(destination);
     }
 
-    /// <summary>Length of the sequence in bytes, the same for all states of a trial.</summary>
-    public long Bytes { get; }
+    /// <summary>Returns the <see cref="CheckpointManifest.StateHash"/> of both files, with the number of updates in place of the step.</summary>
+    public string Sha256(long updates) => Hash(Stream.Null, updates, (file, stream) => file.Write(stream));
 
-    /// <summary>Passes the sequence to a callback, in pieces of at most 1 MiB. The state must not change during the call.</summary>
-    public void Write(long updates, Action<ReadOnlySpan<byte>> take)
+    /// <summary>Reads both files into the tensors, and verifies every byte. After any exception, the tensors must not be used.</summary>
+    /// <exception cref="InvalidDataException">The files belong to other networks or to another update, or they are damaged.</exception>
+    public void Read(Stream source, long updates, string sha256)
     {
-        var count = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(count, updates);
-        take(count);
-        take(_header);
-        var values = new float[PieceLength];
-        foreach (var entry in _entries)
+        string actual;
+        try
         {
-            var (start, length) = (entry.Tensors.Layout.Offsets[entry.Index], LengthOf(entry));
-            for (var read = 0; read < length; read += PieceLength)
-            {
-                var piece = values.AsSpan(0, Math.Min(PieceLength, length - read));
-                entry.Tensors.Read(start + read, piece);
-                take(MemoryMarshal.AsBytes(piece));
-            }
+            actual = Hash(source, updates, (file, stream) => file.Read(stream, file.Bytes));
         }
-    }
-
-    /// <summary>Returns the SHA-256 of the sequence, in lower-case hex.</summary>
-    public string Sha256(long updates)
-    {
-        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        Write(updates, hash.AppendData);
-        return Convert.ToHexStringLower(hash.GetCurrentHash());
-    }
-
-    /// <summary>Reads a sequence in pieces and verifies every byte. Doesn't change the state.</summary>
-    /// <param name="fill">Fills a span of at most 1 MiB with the next bytes, or throws.</param>
-    /// <returns>The values of each tensor, to pass to <see cref="Assign"/>.</returns>
-    /// <exception cref="InvalidDataException">
-    /// The sequence belongs to other networks, belongs to another update, or has the wrong SHA-256.
-    /// </exception>
-    public float[][] Read(FillSpan fill, long updates, string sha256)
-    {
-        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        var start = new byte[sizeof(long) + _header.Length];
-        Fill(start);
-        if (BinaryPrimitives.ReadInt64LittleEndian(start) is var found && found != updates)
+        catch (InvalidDataException e)
         {
             throw new InvalidDataException(
-                $"The state is from update {found}, but the sender announced update {updates}."
+                $"The state belongs to other networks, or was damaged in transit: {e.Message}",
+                e
             );
         }
 
-        CheckHeader(start.AsSpan(sizeof(long)));
-        var values = Array.ConvertAll(_entries, entry => GC.AllocateUninitializedArray<float>(LengthOf(entry)));
-        foreach (var tensor in values)
+        if (actual != sha256)
         {
-            Fill(MemoryMarshal.AsBytes(tensor.AsSpan()));
-        }
-
-        return Convert.ToHexStringLower(hash.GetCurrentHash()) is var actual && actual == sha256
-            ? values
-            : throw new InvalidDataException(
+            throw new InvalidDataException(
                 $"The state has SHA-256 {actual}, but {sha256} was announced: it was damaged in transit, or changed while it was sent."
             );
+        }
+    }
 
-        void Fill(Span<byte> destination)
+    private string Hash(Stream stream, long updates, Action<CanonicalFile, Stream> pass)
+    {
+        using HashingStream weights = new(stream),
+            moments = new(stream);
+        pass(Weights, weights);
+        pass(Moments, moments);
+        return CheckpointManifest.StateHash(weights.Sha256, moments.Sha256, updates);
+    }
+}
+
+/// <summary>Tensors of any device as a safetensors file. They are converted in pieces, so writing or reading the file needs no second copy.</summary>
+internal sealed class CanonicalFile
+{
+    private readonly SortedDictionary<string, Place> _places = new(StringComparer.Ordinal);
+    private readonly byte[] _header;
+
+    /// <param name="groups">The tensors, in groups. Each group has a suffix that is added to the names of its tensors, such as <c>.average</c>.</param>
+    public CanonicalFile(IEnumerable<(FlatTensors Tensors, string Suffix)> groups)
+    {
+        foreach (var (tensors, suffix) in groups)
         {
-            while (!destination.IsEmpty)
+            foreach (var (tensor, offset) in tensors.Layout.Tensors.Zip(tensors.Layout.Offsets))
             {
-                var piece = destination[..Math.Min(PieceLength * sizeof(float), destination.Length)];
-                fill(piece);
-                hash.AppendData(piece);
-                destination = destination[piece.Length..];
+                var entry = new Entry(tensor.Name + suffix, tensor.Shape, tensor.Length);
+                _places.Add(entry.Name, new Place(entry, tensors, offset));
+            }
+        }
+
+        _header = Safetensors.EncodeHeader(_places.Values.Select(place => place.Entry));
+        Bytes = _header.Length + _places.Values.Sum(place => (long)place.Entry.Length * sizeof(float));
+    }
+
+    /// <summary>Creates the file of tensors whose names have no suffix.</summary>
+    public CanonicalFile(IEnumerable<FlatTensors> groups)
+        : this(groups.Select(tensors => (tensors, ""))) { }
+
+    /// <summary>Length of the file in bytes.</summary>
+    public long Bytes { get; }
+
+    /// <summary>Writes the file. The tensors must not change during the call.</summary>
+    public void Write(Stream destination)
+    {
+        destination.Write(_header);
+        var buffer = new float[Pieces.Length];
+        foreach (var (entry, tensors, offset) in _places.Values)
+        {
+            foreach (var (start, length) in Pieces.Of(entry.Length))
+            {
+                tensors.Read(offset + start, buffer.AsSpan(0, length));
+                destination.Write(MemoryMarshal.AsBytes(buffer.AsSpan(0, length)));
             }
         }
     }
 
-    /// <summary>Returns the values of each tensor from checkpoint records, to pass to <see cref="Assign"/>.</summary>
-    /// <exception cref="InvalidDataException">A record is missing, has the wrong shape, or doesn't belong to any tensor.</exception>
-    public ReadOnlyMemory<float>[] Match(IEnumerable<TensorRecord> records)
+    /// <summary>Reads a file into the tensors. The caller must verify the file's hash before it uses them.</summary>
+    /// <param name="bytes">Length of the file.</param>
+    /// <param name="averaged">True to fill each tensor with its running average, if the file has one.</param>
+    /// <exception cref="InvalidDataException">The file is invalid, or has other tensors.</exception>
+    public void Read(Stream source, long bytes, bool averaged = false)
     {
-        var byName = records.ToDictionary(record => record.Name);
-        var values = Array.ConvertAll(_entries, entry =>
+        // An average follows its tensor in the file, so it overwrites the tensor.
+        var stored = Safetensors.ReadHeader(source, bytes);
+        var buffer = new float[Pieces.Length];
+        foreach (var (entry, tensors, offset) in Match(averaged ? [.. stored.Select(WithoutAverageSuffix)] : stored))
         {
-            var record = byName.GetValueOrDefault(entry.Name);
-            if (
-                record is null
-                || !record.Shape.SequenceEqual(ShapeOf(entry))
-                || record.Values.Length != LengthOf(entry)
-            )
+            foreach (var (start, length) in Pieces.Of(entry.Length))
             {
-                var found = record is null ? "no such tensor" : $"shape [{string.Join(", ", record.Shape)}]";
+                Safetensors.ReadValues(source, buffer.AsSpan(0, length));
+                tensors.Write(offset + start, buffer.AsSpan(0, length));
+            }
+        }
+    }
+
+    /// <summary>Copies the values of records into the tensors.</summary>
+    /// <exception cref="InvalidDataException">The records describe other tensors. Nothing was changed.</exception>
+    public void Assign(IReadOnlyList<TensorRecord> records)
+    {
+        var places = Match([.. records.Select(record => new Entry(record.Name, record.Shape, record.Values.Length))]);
+        foreach (var (place, record) in places.Zip(records))
+        {
+            place.Tensors.Write(place.Offset, record.Values.Span);
+        }
+    }
+
+    private Entry WithoutAverageSuffix(Entry entry) =>
+        !_places.ContainsKey(entry.Name)
+        && entry.Name.EndsWith(TrainingSnapshot.AverageSuffix, StringComparison.Ordinal)
+            ? entry with
+            {
+                Name = entry.Name[..^TrainingSnapshot.AverageSuffix.Length],
+            }
+            : entry;
+
+    /// <summary>Returns the place of each stored tensor.</summary>
+    private List<Place> Match(IReadOnlyList<Entry> stored)
+    {
+        var byName = stored.ToLookup(entry => entry.Name);
+        foreach (var (name, shape, _) in _places.Values.Select(place => place.Entry))
+        {
+            if (!byName.Contains(name) || byName[name].Any(entry => !entry.Shape.SequenceEqual(shape)))
+            {
+                var found = byName.Contains(name)
+                    ? $"shape [{string.Join(", ", byName[name].Last().Shape)}]"
+                    : "no such tensor";
                 throw new InvalidDataException(
-                    $"{entry.Name}: the checkpoint has {found}; the trial needs shape [{string.Join(", ", ShapeOf(entry))}]."
+                    $"{name}: the saved state has {found}; the trial needs shape [{string.Join(", ", shape)}]."
                 );
             }
-
-            return record.Values;
-        });
-        return byName.Count == values.Length
-            ? values
-            : throw new InvalidDataException(
-                $"{byName.Keys.Except(_entries.Select(entry => entry.Name)).First()}: the checkpoint has this tensor, but the trial does not."
-            );
-    }
-
-    /// <summary>Copies the values of each tensor into the state. The caller has checked them all, so this can't fail halfway.</summary>
-    public void Assign(ReadOnlySpan<ReadOnlyMemory<float>> values)
-    {
-        for (var i = 0; i < _entries.Length; i++)
-        {
-            _entries[i].Tensors.Write(_entries[i].Tensors.Layout.Offsets[_entries[i].Index], values[i].Span);
-        }
-    }
-
-    private static long[] ShapeOf((string Name, FlatTensors Tensors, int Index) entry) =>
-        entry.Tensors.Layout.Tensors[entry.Index].Shape;
-
-    private static int LengthOf((string Name, FlatTensors Tensors, int Index) entry) =>
-        entry.Tensors.Layout.Tensors[entry.Index].Length;
-
-    private void CheckHeader(ReadOnlySpan<byte> found)
-    {
-        var same = found.CommonPrefixLength(_header);
-        if (same < _header.Length)
-        {
-            throw new InvalidDataException(
-                $"The state belongs to other networks: its header has \"{Excerpt(found)}\" where this trial's has \"{Excerpt(_header)}\"."
-            );
         }
 
-        string Excerpt(ReadOnlySpan<byte> header)
-        {
-            var begin = Math.Max(0, Math.Max(sizeof(ulong), same) - 60);
-            var text = Encoding.ASCII.GetString(header.Slice(begin, Math.Min(120, header.Length - begin)));
-            return new string([.. text.Select(c => char.IsControl(c) ? '?' : c)]);
-        }
+        return
+        [
+            .. stored.Select(entry =>
+                _places.GetValueOrDefault(entry.Name)
+                ?? throw new InvalidDataException(
+                    $"{entry.Name}: the saved state has this tensor, but the trial does not."
+                )
+            ),
+        ];
     }
 
-    /// <summary>Fills the whole span with the next bytes.</summary>
-    public delegate void FillSpan(Span<byte> destination);
+    private sealed record Place(Entry Entry, FlatTensors Tensors, int Offset);
 }

@@ -16,6 +16,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// <summary>Name of the manifest in a checkpoint's folder, which lists the other files.</summary>
     public const string ManifestFile = CheckpointReader.ManifestFile;
 
+    /// <summary>Name of the file with the weights in a checkpoint's folder.</summary>
+    public const string WeightsFile = CheckpointReader.WeightsFile;
+
     /// <summary>Name of the file with the trial's settings in a checkpoint's folder.</summary>
     public const string TrialFile = CheckpointReader.TrialFile;
 
@@ -56,16 +59,31 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// <see cref="CheckpointFault.Storage"/>: the file system reported an error; it's safe to retry.
     /// </exception>
     /// <exception cref="ArgumentException">A tensor is malformed, or two have the same name.</exception>
-    public WrittenCheckpoint Write(TrainingSnapshot snapshot, CheckpointFacts facts)
+    public WrittenCheckpoint Write(TrainingSnapshot snapshot, CheckpointFacts facts) =>
+        Write(
+            snapshot.Step,
+            file => Safetensors.Write(file, snapshot.Weights),
+            file => Safetensors.Write(file, snapshot.Moments),
+            facts
+        );
+
+    /// <summary>Writes a checkpoint whose two files of tensors come from functions.</summary>
+    internal WrittenCheckpoint Write(int step, Action<Stream> weights, Action<Stream> moments, CheckpointFacts facts)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(snapshot.Step);
-        string name = CheckpointName.Format(snapshot.Step, facts.Epoch);
+        ArgumentOutOfRangeException.ThrowIfNegative(step);
+        string name = CheckpointName.Format(step, facts.Epoch);
         string final = Path.Combine(Root, name);
         try
         {
             DurableFiles.CreateFolder(Root);
             using var unfinished = UnfinishedFolder.Create(Root, name);
-            (CheckpointManifest manifest, string manifestSha256) = WriteFiles(unfinished.Path, snapshot, facts);
+            (CheckpointManifest manifest, string manifestSha256) = WriteFiles(
+                unfinished.Path,
+                step,
+                weights,
+                moments,
+                facts
+            );
             return unfinished.TryPublish(final)
                 ? new WrittenCheckpoint(name, final, manifestSha256, manifest)
                 : Existing(final, manifest);
@@ -103,12 +121,24 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         return checkpoint with { Samples = samples };
     }
 
-    /// <summary>Loads and verifies the weights that generate a checkpoint's images: see <see cref="TrainingSnapshot.AveragedWeights"/>.</summary>
+    /// <summary>Loads and verifies a checkpoint's weights, without the moments of the optimizers.</summary>
+    /// <param name="folder">Full path of the checkpoint.</param>
     /// <exception cref="CheckpointException">The file is missing or damaged. The message names the file and the reason.</exception>
-    internal static IReadOnlyList<TensorRecord> LoadAveragedWeights(WrittenCheckpoint checkpoint)
+    public static TrainingSnapshot LoadWeights(string folder, CheckpointManifest manifest) =>
+        new(manifest.Step, CheckpointReader.ReadTensors(folder, CheckpointReader.WeightsFile, manifest), []);
+
+    /// <summary>Reads a checkpoint into a state's tensors, and verifies every byte. After any exception, the tensors must not be used.</summary>
+    /// <exception cref="CheckpointException">A file is missing or damaged, or has other tensors.</exception>
+    internal void LoadInto(CanonicalState state, string path, CheckpointManifest manifest)
     {
-        var weights = CheckpointReader.ReadTensors(checkpoint.Path, CheckpointReader.WeightsFile, checkpoint.Manifest);
-        return new TrainingSnapshot(checkpoint.Manifest.Step, weights, []).AveragedWeights;
+        CheckpointReader.ReadInto(state.Weights, PathOf(path), CheckpointReader.WeightsFile, manifest);
+        CheckpointReader.ReadInto(state.Moments, PathOf(path), CheckpointReader.OptimizerFile, manifest);
+        foreach (
+            string name in manifest.Files.Keys.Except([CheckpointReader.WeightsFile, CheckpointReader.OptimizerFile])
+        )
+        {
+            CheckpointReader.VerifyFile(PathOf(path), name, manifest);
+        }
     }
 
     /// <summary>Copies the state of another trial's checkpoint to this trial, which continues from it.</summary>
@@ -124,7 +154,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         WrittenCheckpoint found = other.Find(name, otherHash);
         CheckpointManifest manifest = found.Manifest;
         return Write(
-            other.Load(name, otherHash),
+            manifest.Step,
+            file => CheckpointReader.VerifyFile(found.Path, CheckpointReader.WeightsFile, manifest, file),
+            file => CheckpointReader.VerifyFile(found.Path, CheckpointReader.OptimizerFile, manifest, file),
             own with
             {
                 HardwareClass = manifest.HardwareClass,
@@ -263,24 +295,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         };
     }
 
-    /// <summary>Loads a checkpoint and verifies every byte, as <see cref="Verify"/> does.</summary>
-    /// <exception cref="CheckpointException">
-    /// The checkpoint is missing, damaged or not the expected one. The message names the file and the reason.
-    /// </exception>
-    public TrainingSnapshot Load(string path, string trialHash, string? manifestSha256 = null, bool anyName = false)
-    {
-        string folder = PathOf(path);
-        CheckpointManifest manifest = CheckpointReader
-            .ReadManifest(folder, trialHash, manifestSha256, anyName)
-            .Manifest;
-        CheckpointReader.ReadTrial(folder, manifest);
-        return new TrainingSnapshot(
-            manifest.Step,
-            CheckpointReader.ReadTensors(folder, CheckpointReader.WeightsFile, manifest),
-            CheckpointReader.ReadTensors(folder, CheckpointReader.OptimizerFile, manifest)
-        );
-    }
-
     /// <summary>
     /// Reads and verifies <c>trial.json</c> of a checkpoint, which has all settings of the trial. Null if an early release wrote the checkpoint
     /// without this file.
@@ -323,15 +337,16 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
 
     private (CheckpointManifest Manifest, string Sha256) WriteFiles(
         string folder,
-        TrainingSnapshot snapshot,
+        int step,
+        Action<Stream> writeWeights,
+        Action<Stream> writeMoments,
         CheckpointFacts facts
     )
     {
-        CheckpointFile weights = DurableFiles.Write(Path.Combine(folder, CheckpointReader.WeightsFile), file =>
-            Safetensors.Write(file, snapshot.Weights)
-        );
-        CheckpointFile optimizer = DurableFiles.Write(Path.Combine(folder, CheckpointReader.OptimizerFile), file =>
-            Safetensors.Write(file, snapshot.Moments)
+        CheckpointFile weights = DurableFiles.Write(Path.Combine(folder, CheckpointReader.WeightsFile), writeWeights);
+        CheckpointFile optimizer = DurableFiles.Write(
+            Path.Combine(folder, CheckpointReader.OptimizerFile),
+            writeMoments
         );
         var files = new SortedDictionary<string, CheckpointFile>(StringComparer.Ordinal)
         {
@@ -355,12 +370,12 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
             CheckpointManifest.CurrentFormatVersion,
             facts.TrialId,
             facts.TrialHash,
-            snapshot.Step,
+            step,
             facts.Epoch,
             new SortedDictionary<string, double>(facts.Metrics.ToDictionary(), StringComparer.Ordinal),
             files,
             weights.Sha256,
-            CheckpointManifest.StateHash(weights.Sha256, optimizer.Sha256, snapshot.Step),
+            CheckpointManifest.StateHash(weights.Sha256, optimizer.Sha256, step),
             facts.HardwareClass,
             (clock ?? TimeProvider.System).GetUtcNow(),
             ContentSha256: "",

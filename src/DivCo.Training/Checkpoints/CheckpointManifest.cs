@@ -95,7 +95,7 @@ public sealed record CheckpointManifest(
     /// <summary>
     /// Returns the SHA-256 over the ASCII lines <c>weights=HEX</c>, <c>optimizer=HEX</c>, <c>step=N</c>, each ending in a line feed.
     /// </summary>
-    public static string StateHash(string weightsSha256, string optimizerSha256, int step) =>
+    public static string StateHash(string weightsSha256, string optimizerSha256, long step) =>
         Convert.ToHexStringLower(
             SHA256.HashData(
                 Encoding.ASCII.GetBytes($"weights={weightsSha256}\noptimizer={optimizerSha256}\nstep={step}\n")

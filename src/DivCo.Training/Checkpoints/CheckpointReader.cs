@@ -66,12 +66,39 @@ internal static class CheckpointReader
     }
 
     /// <summary>Verifies the size and hash of a file without parsing it.</summary>
-    public static void VerifyFile(string folder, string name, CheckpointManifest manifest) =>
+    /// <param name="copy">Gets the bytes before they are verified. Null to discard them.</param>
+    public static void VerifyFile(string folder, string name, CheckpointManifest manifest, Stream? copy = null) =>
         ReadFile(folder, name, manifest, (file, _) =>
         {
-            file.CopyTo(Stream.Null);
+            file.CopyTo(copy ?? Stream.Null);
             return true;
         });
+
+    /// <summary>Reads a file into existing tensors, and verifies its hash in the same pass. After any exception, the tensors must not be used.</summary>
+    /// <param name="averaged">True to fill each tensor with its running average, if the file has one.</param>
+    public static void ReadInto(
+        CanonicalFile tensors,
+        string folder,
+        string name,
+        CheckpointManifest manifest,
+        bool averaged = false
+    )
+    {
+        try
+        {
+            ReadFile(folder, name, manifest, (file, length) =>
+            {
+                tensors.Read(file, length, averaged);
+                return true;
+            });
+        }
+        catch (CheckpointException e) when (e.InnerException is InvalidDataException)
+        {
+            // If the file is intact, it belongs to other networks.
+            VerifyFile(folder, name, manifest);
+            throw new CheckpointException(CheckpointFault.Foreign, e.File, e.Reason, e);
+        }
+    }
 
     /// <summary>Reads the tensors of a file, and verifies its hash in the same pass.</summary>
     public static IReadOnlyList<TensorRecord> ReadTensors(string folder, string name, CheckpointManifest manifest) =>
@@ -139,11 +166,10 @@ internal static class CheckpointReader
                 FileShare.ReadWrite | FileShare.Delete,
                 bufferSize: 1 << 20
             );
-            using var sha = SHA256.Create();
-            using var hashing = new CryptoStream(file, sha, CryptoStreamMode.Read);
+            using var hashing = new HashingStream(file);
             T value = read(hashing, file.Length);
             return hashing.ReadByte() < 0
-                ? (value, Convert.ToHexStringLower(sha.Hash!))
+                ? (value, hashing.Sha256)
                 : throw new InvalidDataException("file grew while it was read");
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)

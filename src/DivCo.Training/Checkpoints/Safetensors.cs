@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -21,24 +22,17 @@ public static class Safetensors
             Check(ordered[i], i > 0 ? ordered[i - 1].Name : null);
         }
 
-        byte[] header = SafetensorsHeader.Encode(
-            ordered.Select(tensor => new SafetensorsHeader.Entry(tensor.Name, tensor.Shape, tensor.Values.Length))
+        destination.Write(
+            EncodeHeader(
+                ordered.Select(tensor => new SafetensorsHeader.Entry(tensor.Name, tensor.Shape, tensor.Values.Length))
+            )
         );
-        if (header.Length > SafetensorsHeader.MaxBytes)
-        {
-            throw new ArgumentException(
-                $"{ordered.Length} tensors need a header of {header.Length} bytes; at most {SafetensorsHeader.MaxBytes} are allowed",
-                nameof(tensors)
-            );
-        }
-
-        Span<byte> length = stackalloc byte[LengthBytes];
-        BinaryPrimitives.WriteUInt64LittleEndian(length, (ulong)header.Length);
-        destination.Write(length);
-        destination.Write(header);
         foreach (TensorRecord tensor in ordered)
         {
-            destination.Write(MemoryMarshal.AsBytes(tensor.Values.Span));
+            foreach ((int start, int length) in Pieces.Of(tensor.Values.Length))
+            {
+                destination.Write(MemoryMarshal.AsBytes(tensor.Values.Span.Slice(start, length)));
+            }
         }
     }
 
@@ -48,6 +42,37 @@ public static class Safetensors
     /// </summary>
     /// <exception cref="InvalidDataException">The file is invalid. The message says why.</exception>
     public static IReadOnlyList<TensorRecord> Read(Stream source, long length)
+    {
+        List<TensorRecord> tensors = [];
+        foreach (SafetensorsHeader.Entry entry in ReadHeader(source, length))
+        {
+            float[] values = GC.AllocateUninitializedArray<float>(entry.Length);
+            ReadValues(source, values);
+            tensors.Add(new TensorRecord(entry.Name, entry.Shape, values));
+        }
+
+        return tensors;
+    }
+
+    /// <summary>Returns the start of a file: the length of the header, and the header.</summary>
+    internal static byte[] EncodeHeader(IEnumerable<SafetensorsHeader.Entry> entries)
+    {
+        byte[] header = SafetensorsHeader.Encode(entries);
+        if (header.Length > SafetensorsHeader.MaxBytes)
+        {
+            throw new ArgumentException(
+                $"the tensors need a header of {header.Length} bytes; at most {SafetensorsHeader.MaxBytes} are allowed",
+                nameof(entries)
+            );
+        }
+
+        Span<byte> length = stackalloc byte[LengthBytes];
+        BinaryPrimitives.WriteUInt64LittleEndian(length, (ulong)header.Length);
+        return [.. length, .. header];
+    }
+
+    /// <summary>Reads the start of a file of exactly <paramref name="length"/> bytes. The values of the returned tensors follow, in this order.</summary>
+    internal static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length)
     {
         if (length < LengthBytes)
         {
@@ -68,19 +93,15 @@ public static class Safetensors
 
         byte[] header = new byte[headerBytes];
         ReadExactly(source, header);
-        IReadOnlyList<SafetensorsHeader.Entry> entries = SafetensorsHeader.Decode(
-            header,
-            length - LengthBytes - header.Length
-        );
-        var tensors = new TensorRecord[entries.Count];
-        for (int i = 0; i < tensors.Length; i++)
-        {
-            float[] values = GC.AllocateUninitializedArray<float>(entries[i].Length);
-            ReadExactly(source, MemoryMarshal.AsBytes(values.AsSpan()));
-            tensors[i] = new TensorRecord(entries[i].Name, entries[i].Shape, values);
-        }
+        return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length);
+    }
 
-        return tensors;
+    internal static void ReadValues(Stream source, Span<float> values)
+    {
+        foreach ((int start, int length) in Pieces.Of(values.Length))
+        {
+            ReadExactly(source, MemoryMarshal.AsBytes(values.Slice(start, length)));
+        }
     }
 
     private static void Check(TensorRecord tensor, string? before)

@@ -37,7 +37,7 @@ internal sealed class ReplicaEvaluation : IDisposable
             device,
             new BatchRunner(1, abort)
         );
-        Task = TaskCatalog.Create(
+        Task = TaskCatalog.CreateBlank(
             config with
             {
                 BatchSize = 1,

@@ -25,9 +25,8 @@ internal static class NetworkOutline
     {
         using var file = File.OpenRead(path);
         var sha256 = Convert.ToHexStringLower(SHA256.HashData(file));
-        file.Position = 0;
-        var parameters = ExportedArchive.Read(file).ParameterFiles;
-        file.Position = 0;
+        var parameters = ExportedArchive.Read(path).ParameterFiles;
+        var zeros = new byte[1 << 16];
         using var source = new ZipArchive(file);
         var outline = new MemoryStream();
         using (var target = new ZipArchive(outline, ZipArchiveMode.Create, leaveOpen: true))
@@ -42,7 +41,10 @@ internal static class NetworkOutline
                 using var to = target.CreateEntry(entry.FullName, CompressionLevel.Optimal).Open();
                 if (parameters.Contains(entry.Name))
                 {
-                    to.Write(new byte[entry.Length]);
+                    for (var left = entry.Length; left > 0; left -= zeros.Length)
+                    {
+                        to.Write(zeros, 0, (int)Math.Min(left, zeros.Length));
+                    }
                 }
                 else
                 {

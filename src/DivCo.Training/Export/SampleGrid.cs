@@ -231,20 +231,22 @@ internal static class SamplePicture
         using var scope = NewDisposeScope();
         var conditions = task.PictureConditions;
         var rowLength = samples.Length / conditions.Count;
-        var images = new List<float>(samples.Length);
-        var columns = FixedSamples.PerCondition;
+        var imageLength = rowLength / FixedSamples.PerCondition;
+        var inputs = conditions.Select(task.ConditionImage).OfType<Tensor>().ToList();
+        var columns = FixedSamples.PerCondition + (inputs.Count > 0 ? 1 : 0);
+        var images = new float[conditions.Count * columns * imageLength];
         for (var row = 0; row < conditions.Count; row++)
         {
-            if (task.ConditionImage(conditions[row]) is { } condition)
+            var cells = images.AsSpan(row * columns * imageLength, columns * imageLength);
+            if (inputs.Count > 0)
             {
-                images.AddRange(ComputeDevice.Read<float>(condition));
-                columns = FixedSamples.PerCondition + 1;
+                ComputeDevice.Read(inputs[row], cells);
             }
 
-            images.AddRange(samples.AsSpan(row * rowLength, rowLength));
+            samples.AsSpan(row * rowLength, rowLength).CopyTo(cells[^rowLength..]);
         }
 
-        return (conditions.Count, columns, [.. images]);
+        return (conditions.Count, columns, images);
     }
 }
 

@@ -16,8 +16,7 @@ internal static class StateDictExport
     public static List<TensorRecord> Read(string network, string path, IEnumerable<TensorRecord> weights)
     {
         var trained = weights.ToDictionary(tensor => tensor.Name);
-        using var source = File.OpenRead(path);
-        var archive = ExportedArchive.Read(source);
+        var archive = ExportedArchive.Read(path);
         return
         [
             .. from spec in archive.Program.GraphModule.Signature.InputSpecs

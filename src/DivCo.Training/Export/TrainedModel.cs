@@ -26,11 +26,11 @@ public sealed class TrainedModel : IDisposable
         (Dataset, Step) = (dataset, snapshot.Step);
 
         // Use batch size 1, because the data set may be smaller than a training batch. The model is never trained, so the size has no other effect.
-        Task = TaskCatalog.Create(config with { BatchSize = 1, DataShards = 1, NegativeShards = 1 }, dataset, device);
+        config = config with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
+        Task = TaskCatalog.CreateBlank(config, dataset, device);
         try
         {
-            var state = new CanonicalState(Task.State.Select(tensors => (tensors, "")));
-            state.Assign(state.Match(snapshot.AveragedWeights));
+            new CanonicalFile(Task.State).Assign(snapshot.AveragedWeights);
         }
         catch (InvalidDataException e)
         {

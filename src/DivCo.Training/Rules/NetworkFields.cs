@@ -10,6 +10,9 @@ namespace DivCo.Training.Rules;
 /// </summary>
 public static class NetworkFields
 {
+    /// <summary>Maximum size of a network's file in bytes: enough for a billion weights.</summary>
+    public const long MaxFileBytes = 4L << 30;
+
     private const int HashDigits = 64;
 
     private static readonly string[] _paths =

@@ -91,6 +91,12 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
 
     public abstract void Dispose();
 
+    /// <summary>Returns an image for each latent. If latents have no elements, all images are equal, so only one is generated.</summary>
+    protected static Tensor GenerateEachOnce(Tensor latents, Func<Tensor, Tensor> generate) =>
+        latents.shape[1] > 0
+            ? generate(latents)
+            : LatentRows.Repeat(generate(latents.narrow(0, 0, 1)), latents.shape[0]);
+
     /// <summary>Selects up to <paramref name="most"/> of <paramref name="count"/> conditions at equal distances, starting with the first.</summary>
     protected static IEnumerable<int> EvenlySpread(int count, int most) =>
         Enumerable.Range(0, Math.Min(count, most)).Select(row => (int)((long)row * count / Math.Min(count, most)));

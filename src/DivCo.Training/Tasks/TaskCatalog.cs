@@ -12,7 +12,16 @@ internal static class TaskCatalog
 {
     /// <summary>Creates a task with its networks in their initial state. The caller must dispose it.</summary>
     /// <exception cref="TrainingConfigException">The config names an unknown task, or doesn't fit the data set.</exception>
-    public static GanTask Create(TrainingConfig config, Dataset dataset, ComputeDevice device) =>
+    public static GanTask Create(TrainingConfig config, Dataset dataset, ComputeDevice device)
+    {
+        var task = CreateBlank(config, dataset, device);
+        InitialWeights.Draw(task.State, config.Seed);
+        return task;
+    }
+
+    /// <summary>Creates a task whose tensors are all zero, for a caller that overwrites them.</summary>
+    /// <inheritdoc cref="Create" path="/exception"/>
+    public static GanTask CreateBlank(TrainingConfig config, Dataset dataset, ComputeDevice device) =>
         config.Task switch
         {
             TaskNames.ClassConditional => new ClassConditionalTask(

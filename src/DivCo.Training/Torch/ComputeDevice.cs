@@ -45,23 +45,13 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
             );
         }
 
-        var gpu = new ComputeDevice(
+        return new ComputeDevice(
             device,
             $"{hardware}; libtorch {libtorch.Version} for CUDA {libtorch.Cuda}; {TorchInstallation.KernelLibraries()}; deterministic; host {TorchRuntime.Host}"
         )
         {
             Name = $"cuda:{number}",
-            DownloadsBeside = true,
         };
-        if (GpuDownload.FindFailure(gpu) is not { } refusal)
-        {
-            return gpu;
-        }
-
-        Console.Error.WriteLine(
-            $"divco: training on cuda:{number} pauses while checkpoints are copied, because its driver can't copy in the background: {refusal}"
-        );
-        return new ComputeDevice(device, gpu.HardwareClass);
     }
 
     public string HardwareClass => hardwareClass;
@@ -89,9 +79,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
         init;
     }
 
-    /// <summary>True if tensors can be copied to the host while the device continues to train.</summary>
-    private bool DownloadsBeside { get; init; }
-
     /// <summary>The precision of convolutions and matrix products.</summary>
     internal Precision Precision { get; private init; }
 
@@ -102,7 +89,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
             Name = Name,
             Precision = precision,
             KeepsInputs = KeepsInputs,
-            DownloadsBeside = DownloadsBeside,
         };
 
     /// <summary>
@@ -200,9 +186,6 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     /// <summary>Moves a host tensor to pinned memory, from which a GPU can copy while the thread continues. Returns it unchanged for the CPU.</summary>
     internal Tensor Pin(Tensor host) => IsCpu ? host : host.pin_memory();
 
-    /// <summary>Returns an object that copies tensors to the host during training. Null if the device doesn't support that.</summary>
-    internal GpuDownload? OpenDownload() => DownloadsBeside ? new GpuDownload(this, device.index) : null;
-
     /// <summary>Returns the elements of a tensor of any device, in order. Waits until they are computed.</summary>
     internal static T[] Read<T>(Tensor tensor)
         where T : unmanaged
@@ -219,7 +202,7 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
         PrecisionScope.CountRead();
         using var scope = NewDisposeScope();
         var host = tensor.detach().to(DeviceType.CPU).contiguous();
-        MemoryMarshal.Cast<byte, T>(host.bytes).CopyTo(destination);
+        LibTorch.Elements<T>(host).CopyTo(destination);
     }
 }
 
@@ -243,5 +226,5 @@ internal readonly struct HostTensor<T>(params ReadOnlySpan<long> shape)
         );
 
     /// <summary>The elements. Valid until the tensor is disposed.</summary>
-    public Span<T> Values => MemoryMarshal.Cast<byte, T>(Tensor.bytes);
+    public Span<T> Values => LibTorch.Elements<T>(Tensor);
 }

@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using DivCo.Training.Config;
+using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;
@@ -53,11 +55,21 @@ internal sealed class FlatTensors : IDisposable
     public void Write(int offset, ReadOnlySpan<float> values)
     {
         using var _ = no_grad();
-        using var scope = NewDisposeScope();
-        Buffer.narrow(0, offset, values.Length).copy_(Device.From(values, values.Length));
+        foreach (var (start, length) in Pieces.Of(values.Length))
+        {
+            using var scope = NewDisposeScope();
+            Buffer.narrow(0, offset + start, length).copy_(Device.From(values.Slice(start, length), length));
+        }
     }
 
-    /// <summary>Copies all elements from tensors of the same layout, on the device.</summary>
+    /// <summary>Sets all elements to zero.</summary>
+    public void Clear()
+    {
+        using var zero = 0.ToScalar();
+        Buffer.fill_(zero);
+    }
+
+    /// <summary>Copies all elements from tensors of the same layout, on any device.</summary>
     public void CopyFrom(FlatTensors other)
     {
         using var _ = no_grad();
@@ -76,6 +88,21 @@ internal sealed class FlatTensors : IDisposable
     }
 }
 
+/// <summary>Divides the elements of a tensor into pieces, so that copying them needs little memory, and no span has 2 GiB or more.</summary>
+internal static class Pieces
+{
+    /// <summary>Number of float32 elements in 1 MiB.</summary>
+    public const int Length = 1 << 18;
+
+    public static IEnumerable<(int Start, int Length)> Of(int elements, int most = Length)
+    {
+        for (var start = 0L; start < elements; start += most)
+        {
+            yield return ((int)start, (int)Math.Min(most, elements - start));
+        }
+    }
+}
+
 /// <summary>
 /// The positions of named tensors in one flat buffer: in ordinal order of their names,
 /// each at a multiple of 64 bytes. The gaps between them are zero.
@@ -85,8 +112,8 @@ internal sealed class TensorLayout
     /// <summary>Number of elements in 64 bytes. The offset of each tensor is a multiple of this number.</summary>
     public const int Alignment = 64 / sizeof(float);
 
-    /// <summary>Maximum number of elements that the host can read at once: 2 GiB of float32.</summary>
-    private const int MaxLength = int.MaxValue / sizeof(float);
+    /// <summary>Maximum number of elements. It leaves room to join the gradients of several networks, and still index them with 32 bits.</summary>
+    private const int MaxLength = 1_000_000_000;
 
     /// <exception cref="TrainingConfigException">The tensors have more elements than one buffer can hold.</exception>
     public TensorLayout(IEnumerable<TensorSpec> tensors)
@@ -169,35 +196,29 @@ internal enum StateUpdate
 /// <param name="Parameter">Standard deviation of normal values, largest absolute value of uniform ones, or the constant.</param>
 internal readonly record struct InitialValue(InitialDistribution Distribution, double Parameter)
 {
-    /// <summary>The given values, one for each element.</summary>
-    public ReadOnlyMemory<float> Values { get; private init; }
+    /// <summary>The given values, one for each element, in pieces. A piece is valid until the next one is read. Null for other distributions.</summary>
+    public IEnumerable<ReadOnlyMemory<float>>? Values { get; private init; }
 
     /// <summary>Mean of the normal distribution.</summary>
     public double Mean { get; private init; }
 
-    public static InitialValue Given(ReadOnlyMemory<float> values) =>
+    public static InitialValue Given(IEnumerable<ReadOnlyMemory<float>> values) =>
         new(InitialDistribution.Given, 0) { Values = values };
 
     /// <summary>
     /// Returns a normal distribution with the mean and standard deviation of the values, or a constant if all of them are the same.
     /// </summary>
-    public static InitialValue Like(ReadOnlySpan<float> values)
+    public static InitialValue Like(IEnumerable<ReadOnlyMemory<float>> pieces)
     {
-        var (sum, squares) = (0.0, 0.0);
-        foreach (var value in values)
-        {
-            sum += value;
-        }
-
-        var mean = sum / values.Length;
-        foreach (var value in values)
-        {
-            squares += (value - mean) * (value - mean);
-        }
-
+        var values = pieces.SelectMany(MemoryMarshal.ToEnumerable);
+        var (sum, count) = values.Aggregate((Sum: 0.0, Count: 0), (total, value) =>
+            (total.Sum + value, total.Count + 1)
+        );
+        var mean = sum / count;
+        var squares = values.Aggregate(0.0, (total, value) => total + ((value - mean) * (value - mean)));
         return squares == 0
-            ? Constant(values[0])
-            : new(InitialDistribution.Normal, Math.Sqrt(squares / values.Length)) { Mean = mean };
+            ? Constant(values.First())
+            : new(InitialDistribution.Normal, Math.Sqrt(squares / count)) { Mean = mean };
     }
 
     public static InitialValue Normal(double deviation) => new(InitialDistribution.Normal, deviation);

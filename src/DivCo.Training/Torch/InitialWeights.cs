@@ -17,49 +17,60 @@ internal static class InitialWeights
         return tensors;
     }
 
+    public static void Draw(IEnumerable<FlatTensors> groups, ulong seed)
+    {
+        foreach (var tensors in groups)
+        {
+            Draw(tensors, seed);
+        }
+    }
+
     public static void Draw(FlatTensors tensors, ulong seed)
     {
         var stream = new PhiloxStream(seed, StreamPurpose.InitialWeight);
-        var layout = tensors.Layout;
-        var values = new float[layout.Length];
-        for (var i = 0; i < layout.Tensors.Count; i++)
+        var buffer = new float[Math.Min(tensors.Layout.Length, Pieces.Length)];
+        foreach (var (tensor, start) in tensors.Layout.Tensors.Zip(tensors.Layout.Offsets))
         {
-            Draw(layout.Tensors[i], stream, values.AsSpan(layout.Offsets[i], layout.Tensors[i].Length));
+            var offset = start;
+            foreach (var piece in tensor.Initial.Values ?? DrawPieces(tensor, stream, buffer))
+            {
+                tensors.Write(offset, piece.Span);
+                offset += piece.Length;
+            }
         }
-
-        tensors.Write(0, values);
     }
 
-    private static void Draw(TensorSpec tensor, PhiloxStream stream, Span<float> values)
+    /// <summary>Draws a tensor on all cores. Each piece overwrites the previous one in <paramref name="buffer"/>.</summary>
+    private static IEnumerable<ReadOnlyMemory<float>> DrawPieces(TensorSpec tensor, PhiloxStream stream, float[] buffer)
+    {
+        const int BlockLength = 2048;
+        foreach (var (start, length) in Pieces.Of(tensor.Length))
+        {
+            Parallel.ForEach(Pieces.Of(length, BlockLength).ToArray(), block =>
+                Draw(tensor, stream, start + block.Start, buffer.AsSpan(block.Start, block.Length))
+            );
+            yield return buffer.AsMemory(0, length);
+        }
+    }
+
+    private static void Draw(TensorSpec tensor, PhiloxStream stream, int first, Span<float> values)
     {
         var (distribution, parameter) = tensor.Initial;
-        if (distribution == InitialDistribution.Given)
-        {
-            tensor.Initial.Values.Span.CopyTo(values);
-            return;
-        }
-
         if (distribution == InitialDistribution.Constant)
         {
             values.Fill((float)parameter);
             return;
         }
 
-        var uniforms = new double[values.Length];
-        stream.Uniforms(0, NumberOf(tensor.Name), 0, uniforms);
+        Span<double> uniforms = stackalloc double[values.Length];
+        stream.Uniforms(0, NumberOf(tensor.Name), 0, uniforms, first);
         for (var i = 0; i < values.Length; i++)
         {
-            values[i] = (float)(
-                tensor.Initial.Mean
-                + (
-                    parameter
-                    * (
-                        distribution == InitialDistribution.Normal
-                            ? NormalDistribution.Quantile(uniforms[i])
-                            : (2 * uniforms[i]) - 1
-                    )
-                )
-            );
+            var unit =
+                distribution == InitialDistribution.Normal
+                    ? NormalDistribution.Quantile(uniforms[i])
+                    : (2 * uniforms[i]) - 1;
+            values[i] = (float)(tensor.Initial.Mean + (parameter * unit));
         }
     }
 

@@ -75,11 +75,12 @@ internal readonly struct PhiloxStream(ulong seed, StreamPurpose purpose)
     /// <summary>
     /// Draws uniform numbers in the open interval (0, 1) for the elements 0, 1, 2... Each is (k + 1/2) / 2^52 with 52 random bits k, exact in float64.
     /// </summary>
-    public void Uniforms(uint time, uint sample, uint index, Span<double> destination)
+    /// <param name="start">Number of the first element to draw. Must be even.</param>
+    public void Uniforms(uint time, uint sample, uint index, Span<double> destination, int start = 0)
     {
         for (var element = 0; element < destination.Length; element += 2)
         {
-            var (first, second) = Block(time, sample, index, (uint)element / 2);
+            var (first, second) = Block(time, sample, index, (uint)(start + element) / 2);
             destination[element] = ToUniform(first);
             if (element + 1 < destination.Length)
             {

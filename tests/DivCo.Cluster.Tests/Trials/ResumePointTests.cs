@@ -50,6 +50,26 @@ public sealed class ResumePointTests : IDisposable
     }
 
     [Fact]
+    public void Only_the_first_quorum_after_a_recorded_checkpoint_leaves_it_to_the_workers_to_find_damage()
+    {
+        var (older, newest) = (Write(30, epoch: 1), Write(50, epoch: 1));
+        Damage(newest);
+        var state = Queued(CheckpointEntry.From(older), CheckpointEntry.From(newest));
+        Assert.Equal(50, Choose(state).Checkpoint!.Step);
+        Assert.Equal(50, Choose(Halting(epoch: 2)).Checkpoint!.Step);
+
+        Assert.Equal(30, Choose(Halting(epoch: 3)).Checkpoint!.Step);
+        Assert.Equal(30, Choose(state with { Quorum = new() { Epoch = 2 } }).Checkpoint!.Step);
+
+        TrialState Halting(uint epoch) =>
+            state with
+            {
+                Phase = TrialPhase.Running,
+                Quorum = new() { Epoch = epoch, Phase = QuorumPhase.Halting },
+            };
+    }
+
+    [Fact]
     public void A_checkpoint_beyond_the_last_step_is_not_taken()
     {
         Write(100, epoch: 1);

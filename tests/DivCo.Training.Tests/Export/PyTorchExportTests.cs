@@ -162,8 +162,7 @@ public sealed class PyTorchExportTests
         Assert.Empty(expected.Except(files));
 
         // The discriminator's tensors keep the names from the user's PyTorch class.
-        using var source = File.OpenRead(path);
-        var names = ExportedArchive.Read(source).Tensors.Keys;
+        var names = ExportedArchive.Read(path).Tensors.Keys;
         var written = File.ReadAllText(export.File("discriminator.safetensors"));
         Assert.All(names, name => Assert.Contains($"\"{name}\":", written, StringComparison.Ordinal));
         Assert.Contains("(discriminator)", File.ReadAllText(export.File("README.md")), StringComparison.Ordinal);

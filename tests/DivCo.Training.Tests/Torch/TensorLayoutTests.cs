@@ -20,18 +20,18 @@ public sealed class TensorLayoutTests
                 ComputeDevice.Cpu
             )
         );
-        Assert.Mentions(refusal.Message, "536,870,911", "trial.model.width");
+        Assert.Mentions(refusal.Message, "1,000,000,000", "trial.model.width");
     }
 
     [Fact]
     public void The_largest_tensor_fits()
     {
         Assert.Equal(
-            536_870_896,
-            new TensorLayout([new TensorSpec("w", [536_870_896], InitialValue.Constant(0))]).Length
+            1_000_000_000,
+            new TensorLayout([new TensorSpec("w", [1_000_000_000], InitialValue.Constant(0))]).Length
         );
         Assert.Throws<TrainingConfigException>(() =>
-            new TensorLayout([new TensorSpec("w", [536_870_897], InitialValue.Constant(0))])
+            new TensorLayout([new TensorSpec("w", [1_000_000_001], InitialValue.Constant(0))])
         );
     }
 }

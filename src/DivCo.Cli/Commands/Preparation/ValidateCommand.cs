@@ -7,6 +7,8 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training;
+using DivCo.Training.Config;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -14,6 +16,9 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco validate</c>: checks a sweep file, its images and its networks.</summary>
 internal static class ValidateCommand
 {
+    /// <summary>Memory from which on the estimate is shown. Smaller trials fit on any device.</summary>
+    private const long NotableBytes = 512 << 20;
+
     public static readonly Option<bool> Preview = new("--preview")
     {
         Description = "Write a picture of the first training images or pairs to SWEEP-preview.png",
@@ -22,7 +27,8 @@ internal static class ValidateCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var written = SpecInput.Load(arguments);
-        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
+        var tested = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
+        var (file, memory) = EstimateMemory(tested);
         if (!terminal.Json)
         {
             SpecInput.Read(file, terminal);
@@ -53,6 +59,14 @@ internal static class ValidateCommand
                     ["warnings"] = FindingsToJson(file.Warnings),
                     ["spec"] = complete is null ? null : SweepJson.Message(complete),
                     ["images"] = images,
+                    ["least_memory_bytes"] = memory is null
+                        ? null
+                        : new JsonObject
+                        {
+                            ["cpu"] = memory.CpuBytes(),
+                            ["gpu"] = memory.GpuBytes,
+                            ["host_of_gpu"] = memory.StateBytes,
+                        },
                     ["recommended"] = complete is null
                         ? null
                         : AdviceToJson(await LocalMachine.RecommendAsync(complete, terminal, cancel)),
@@ -64,6 +78,11 @@ internal static class ValidateCommand
         if (complete is null)
         {
             return code;
+        }
+
+        if (memory?.CpuBytes() >= NotableBytes)
+        {
+            terminal.Out.WriteLine($"a worker of the largest trial needs {memory}");
         }
 
         foreach (var advice in await LocalMachine.RecommendAsync(complete, terminal, cancel))
@@ -80,6 +99,19 @@ internal static class ValidateCommand
     /// <summary>Returns the recommended fields and their values as JSON. With them, the sweep would train faster on this machine.</summary>
     public static JsonObject AdviceToJson(IEnumerable<SpeedAdvice> advice) =>
         new(advice.Select(one => KeyValuePair.Create(one.Field, JsonSerializer.SerializeToNode(one.Value))));
+
+    /// <returns>The file, with an error if a network has too many weights, and the memory of its largest trial. Null if the file has errors.</returns>
+    private static (SweepFile File, TrialMemory? Memory) EstimateMemory(SweepFile file)
+    {
+        try
+        {
+            return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(SweepDefaults.Apply(file.Spec)) : null);
+        }
+        catch (TrainingConfigException e) when (e.Message.Split(": ", 2) is [var field, var reason])
+        {
+            return (file.With([new Violation(field, reason.TrimEnd('.'))], []), null);
+        }
+    }
 
     /// <summary>
     /// Describes the search and the number of trials, such as "random search over tau, at most 20 trials" or "grid search over tau, 4 combinations, so 4

@@ -13,7 +13,12 @@ internal static class ExportCommand
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
-        var files = PyTorchExport.Write(checkpoint.Config, checkpoint.Snapshot, folder, checkpoint.Manifest.ClassNames);
+        var files = PyTorchExport.Write(
+            checkpoint.Config,
+            checkpoint.LoadWeights(),
+            folder,
+            checkpoint.Manifest.ClassNames
+        );
         terminal.WriteResult(
             new
             {

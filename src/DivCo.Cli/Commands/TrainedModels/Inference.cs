@@ -7,6 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Export;
 using DivCo.Training.Torch;
@@ -79,7 +80,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     public BatchRunner FitIntoMemory(long pixels, string work, string advice = "use a device with more memory")
     {
         var memory = Device == ComputeDevice.Cpu ? BatchRunner.HostMemory : GpuDriver.Start([]).Gpus[0].MemoryBytes;
-        var weights = Checkpoint.Snapshot.AveragedWeights.Sum(tensor => (long)tensor.Values.Length * sizeof(float));
+        var weights = Checkpoint.Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
         var batch = pixels * ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
         BatchRunner.CheckMemory(weights + batch, memory, work, advice);
         return Runner with { Threads = (int)Math.Clamp((memory - weights) / 2 / batch, 1, Runner.Threads) };

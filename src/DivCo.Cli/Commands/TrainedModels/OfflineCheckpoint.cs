@@ -16,12 +16,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>
 /// A checkpoint that is used without the cluster that made it. All its files were verified, including the one that describes the trial.
 /// </summary>
-internal sealed record OfflineCheckpoint(
-    string Folder,
-    CheckpointManifest Manifest,
-    TrainingConfig Config,
-    TrainingSnapshot Snapshot
-)
+internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manifest, TrainingConfig Config)
 {
     private const string TrialName = "trial.json";
     private const int MaxTrialBytes = 1 << 20;
@@ -120,15 +115,7 @@ internal sealed record OfflineCheckpoint(
 
             // Crop images as in training, even if the image folder has changed since.
             var dataset = config.Dataset with { Crop = manifest.Crop ?? config.Dataset.Crop };
-            return new OfflineCheckpoint(
-                folder,
-                manifest,
-                config with
-                {
-                    Dataset = dataset,
-                },
-                checkpoints.Load(folder, hash, anyName: true)
-            );
+            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset });
         }
         catch (InvalidDataException e)
         {
@@ -178,9 +165,12 @@ internal sealed record OfflineCheckpoint(
         }
     }
 
+    /// <exception cref="CheckpointException">The file has changed since it was verified.</exception>
+    public TrainingSnapshot LoadWeights() => CheckpointFolder.LoadWeights(Folder, Manifest);
+
     /// <exception cref="CheckpointException">The weights don't fit the networks.</exception>
     public TrainedModel CreateModel(Dataset dataset, ComputeDevice device) =>
-        new(Config, dataset, Snapshot, Folder, device);
+        new(Config, dataset, LoadWeights(), Folder, device);
 
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.

@@ -14,7 +14,7 @@ namespace DivCo.Cluster.Server;
 /// </summary>
 internal sealed class NetworkService(ServerOptions options) : Protocol.V1.NetworkService.NetworkServiceBase
 {
-    private const ulong MaxBytes = 512UL << 20;
+    private const ulong MaxBytes = NetworkFields.MaxFileBytes;
 
     public override async Task<UploadedNetwork> Upload(
         IAsyncStreamReader<FileChunk> requestStream,

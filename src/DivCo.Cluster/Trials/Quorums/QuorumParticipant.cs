@@ -199,7 +199,7 @@ internal enum QuorumAction
     /// <summary>Cancel the current action of the device's thread. The worker counts as halted after the thread has stopped.</summary>
     Cancel,
 
-    /// <summary>Copy another worker's state into a second buffer, check its hash and swap the buffers.</summary>
+    /// <summary>Copy another worker's state, and check its hash before it replaces the worker's own.</summary>
     Receive,
 
     /// <summary>Load a checkpoint, or create the untrained state.</summary>
@@ -224,7 +224,7 @@ internal enum QuorumExit
     /// <summary>The trial cancelled the action.</summary>
     Halted,
 
-    /// <summary>The worker lost the connection to a peer, or rejected what the peer sent.</summary>
+    /// <summary>The worker lost the connection to a peer, or rejected what the peer sent or a checkpoint contained. It keeps its state.</summary>
     PeerLost,
 
     /// <summary>The spec doesn't fit the trial's data or networks, libtorch refuses an operator, or a shard doesn't fit into the device's memory.</summary>

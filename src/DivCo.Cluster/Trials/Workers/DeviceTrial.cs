@@ -105,7 +105,7 @@ internal sealed class DeviceTrial(
             {
                 QuorumAction.Train => Train(assignment, stopRequested, abort),
                 QuorumAction.Receive => Receive(assignment.Source, assignment.Epoch, abort),
-                _ => Load(assignment.Source, abort),
+                _ => Load(assignment.Source, assignment.Epoch, abort),
             };
         }
         catch (OperationCanceledException) when (abort.IsCancellationRequested)
@@ -370,19 +370,32 @@ internal sealed class DeviceTrial(
         return new DeviceExit(QuorumExit.Received, _held, $"received {source}");
     }
 
-    private DeviceExit Load(QuorumSource source, CancellationToken abort)
+    private DeviceExit Load(QuorumSource source, uint epoch, CancellationToken abort)
     {
         var replica = GetOrCreateReplica(abort);
-        if (source.Checkpoint is { } checkpoint)
+        if (ticket.Resources.Elastic is null)
         {
-            replica.Load(_checkpoints, checkpoint.Name, ticket.TrialHash);
+            CheckMemory(replica.Config, _assignment!.Members.Count(member => member.Silo == options.Name));
         }
-        else if (replica.Updates > 0)
+
+        if (source.Checkpoint is null && replica.Updates > 0)
         {
             replica.Reset();
         }
 
-        _held = source.Commit with { Sha256 = replica.Sha256() };
+        try
+        {
+            var sha256 = source.Checkpoint is { } checkpoint
+                ? replica.Load(_checkpoints, checkpoint.Name, ticket.TrialHash)
+                : replica.Sha256();
+            _held = source.Commit with { Sha256 = sha256 };
+        }
+        catch (CheckpointException e) when (source.Checkpoint!.IsVerifiedByLoading(epoch))
+        {
+            // This isn't the worker's failure, and its own state may now be the newest one.
+            return new DeviceExit(QuorumExit.PeerLost, _held, $"rejected {source}: {e.Message}");
+        }
+
         return new DeviceExit(QuorumExit.Received, _held, $"ready to train from {source}");
     }
 
@@ -391,6 +404,7 @@ internal sealed class DeviceTrial(
         if (_replica is null)
         {
             var config = TrainingConfig.Parse(ticket.Trial, options.NetworkFile);
+            CheckMemory(config, workers: 1);
             var dataset = OpenImages(config, cancel);
             if (dataset.Warning is { } warning)
             {
@@ -428,6 +442,11 @@ internal sealed class DeviceTrial(
             Reading = null;
         }
     }
+
+    private void CheckMemory(TrainingConfig config, int workers) =>
+        TrialMemory
+            .Estimate(config)
+            .ThrowIfAbove(options.Devices.Max(slot => slot.Gpu?.MemoryBytes), Processor.MemoryBytes, workers);
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
     private void ReadEvaluation(TrainingConfig config)

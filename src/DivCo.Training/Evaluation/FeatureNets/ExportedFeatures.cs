@@ -28,8 +28,7 @@ internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
         try
         {
             using var file = File.OpenRead(path);
-            _network = new ExportedNetwork(ExportedArchive.Read(file), "features", device);
-            file.Position = 0;
+            _network = new ExportedNetwork(ExportedArchive.Read(path), "features", device);
             Name = $"exported network (file {Convert.ToHexStringLower(SHA256.HashData(file))[..12]})";
             _channels = _network.Inputs is [[_, 3, ..]] ? 3 : channels;
             CheckSignature([_channels, imageSize, imageSize]);

@@ -61,7 +61,7 @@ internal sealed record DiscriminatorOutput(Tensor Trunk, LogitsForRows ForRows);
 /// <returns>The logits, [rows] or one map for each image, and the selected rows of <see cref="DiscriminatorOutput.Trunk"/>.</returns>
 internal delegate (Tensor Logits, Tensor Trunk) LogitsForRows(Func<Tensor, Tensor> select);
 
-/// <summary>The networks of the class-conditional task and their tensors, which start with their initial values.</summary>
+/// <summary>The networks of the class-conditional task and their tensors.</summary>
 internal sealed class ClassConditionalNetworks : IDisposable
 {
     /// <param name="type">The type of all tensors: float32 for training, float64 to check arithmetic.</param>
@@ -95,19 +95,19 @@ internal sealed class ClassConditionalNetworks : IDisposable
                 ? new ExportedEncoder(encoder, model, device)
                 : null;
         Heads = new FeatureHeads(model, Discriminator.TrunkShape, config.EncoderHead, Encoder?.FeatureShape);
-        GeneratorParameters = Started(Generator.Parameters, config)!;
-        GeneratorStatistics = Started(Generator.Statistics, config);
-        DiscriminatorParameters = Started(Discriminator.Parameters, config)!;
-        DiscriminatorStatistics = Started(Discriminator.Statistics, config);
+        GeneratorParameters = Allocate(Generator.Parameters)!;
+        GeneratorStatistics = Allocate(Generator.Statistics);
+        DiscriminatorParameters = Allocate(Discriminator.Parameters)!;
+        DiscriminatorStatistics = Allocate(Discriminator.Statistics);
         EncoderState =
         [
             .. new[] { Encoder?.Parameters, Encoder?.Statistics }
                 .OfType<TensorLayout>()
-                .Select(layout => Started(layout, config))
+                .Select(Allocate)
                 .OfType<FlatTensors>(),
         ];
-        FrozenHead = Started(Heads.Frozen, config);
-        LatentHead = terms.EstimatesLatents ? Started(Heads.LatentHeadParameters, config) : null;
+        FrozenHead = Allocate(Heads.Frozen);
+        LatentHead = terms.EstimatesLatents ? Allocate(Heads.LatentHeadParameters) : null;
     }
 
     public ComputeDevice Device { get; }
@@ -162,6 +162,6 @@ internal sealed class ClassConditionalNetworks : IDisposable
         }
     }
 
-    private FlatTensors? Started(TensorLayout layout, TrainingConfig config) =>
-        layout.Length == 0 ? null : InitialWeights.Create(layout, config.Seed, Device, Type);
+    private FlatTensors? Allocate(TensorLayout layout) =>
+        layout.Length == 0 ? null : new FlatTensors(layout, Device, Type);
 }

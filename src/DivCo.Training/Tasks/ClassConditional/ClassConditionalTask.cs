@@ -106,12 +106,14 @@ internal sealed class ClassConditionalTask : GanTask
         using var scope = NewDisposeScope();
         var one = new HostTensor<float>([1, .. _dataset.ConditionShape]);
         _dataset.CopyCondition(condition, one.Values);
-        var conditions = LatentRows.Repeat(input ?? Device.Upload(one), latents.shape[0]);
+        input ??= Device.Upload(one);
         var generator = _networks.Generator;
         var parameters = state.Single(tensors => tensors.Layout == generator.Parameters);
         var statistics = state.SingleOrDefault(tensors => tensors.Layout == generator.Statistics);
-        return generator
-            .Forward(parameters.Constants, new CallBuffers(statistics, Result: null), latents, conditions)
+        var buffers = new CallBuffers(statistics, Result: null);
+        return GenerateEachOnce(latents, rows =>
+                generator.Forward(parameters.Constants, buffers, rows, LatentRows.Repeat(input, rows.shape[0]))
+            )
             .MoveToOuterDisposeScope();
     }
 

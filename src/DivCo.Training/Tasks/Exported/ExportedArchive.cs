@@ -1,6 +1,7 @@
 using System.IO.Compression;
 using System.Runtime.InteropServices;
 using System.Text.Json;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
 using static TorchSharp.torch;
@@ -9,12 +10,15 @@ namespace DivCo.Training.Tasks.Exported;
 
 /// <summary>
 /// A network saved by <c>torch.export.save</c>: its graph as JSON, and its tensors. The file isn't trusted: this class never reads pickled data, and
-/// it compares sizes with the data in the file before it allocates memory.
+/// it compares sizes with the data in the file before it allocates memory. The values of tensors stay in the file until they are needed.
 /// </summary>
 internal sealed class ExportedArchive
 {
     /// <summary>Maximum size in bytes of the file, and of everything unpacked from it.</summary>
-    public const long MaxBytes = 512L << 20;
+    private const long MaxBytes = NetworkFields.MaxFileBytes;
+
+    /// <summary>Maximum size in bytes of everything but trained parameters. Checkpoints keep this part in memory, and store a copy of it.</summary>
+    private const long MaxUntrainedBytes = 1L << 30;
 
     private const long MaxJsonBytes = 64L << 20;
     private const int Schema = 8;
@@ -22,10 +26,12 @@ internal sealed class ExportedArchive
         "save the network with torch.export.save of PyTorch 2.10 or newer, as docs/networks.md shows";
 
     private readonly Dictionary<string, ZipArchiveEntry> _entries;
+    private readonly Func<Stream> _open;
     private long _unread = MaxBytes;
 
-    private ExportedArchive(ZipArchive zip)
+    private ExportedArchive(ZipArchive zip, Func<Stream> open)
     {
+        _open = open;
         if (zip.Entries.Sum(entry => Math.Min(entry.Length, MaxBytes + 1)) > MaxBytes)
         {
             throw new ExportedNetworkException($"it unpacks to more than the allowed {MaxBytes >> 20} MiB");
@@ -64,6 +70,14 @@ internal sealed class ExportedArchive
         var name = Path.GetFileNameWithoutExtension(model[0]);
         Tensors = Read($"data/weights/{name}_weights_config.json", "data/weights/");
         Constants = Read($"data/constants/{name}_constants_config.json", "data/constants/");
+        var trained = ParameterFiles;
+        var untrained = zip.Entries.Where(entry => !trained.Contains(entry.Name)).Sum(entry => entry.Length);
+        if (untrained > MaxUntrainedBytes)
+        {
+            throw new ExportedNetworkException(
+                $"it has {untrained >> 20} MiB besides its trained parameters, but at most {MaxUntrainedBytes >> 20} MiB are allowed; use fewer buffers, constants and frozen parameters"
+            );
+        }
     }
 
     public ExportedProgram Program { get; }
@@ -80,8 +94,13 @@ internal sealed class ExportedArchive
 
     /// <summary>Reads an archive.</summary>
     /// <exception cref="ExportedNetworkException">The file can't be read. The message says why and what to do.</exception>
-    public static ExportedArchive Read(Stream file)
+    public static ExportedArchive Read(string path) => Read(() => File.OpenRead(path));
+
+    /// <inheritdoc cref="Read(string)"/>
+    /// <param name="open">Opens the file. It's called again whenever the values of a tensor are needed.</param>
+    public static ExportedArchive Read(Func<Stream> open)
     {
+        using var file = open();
         if (file.Length > MaxBytes)
         {
             throw new ExportedNetworkException(
@@ -92,7 +111,7 @@ internal sealed class ExportedArchive
         try
         {
             using var zip = new ZipArchive(file, ZipArchiveMode.Read, leaveOpen: true);
-            return new ExportedArchive(zip);
+            return new ExportedArchive(zip, open);
         }
         catch (InvalidDataException e)
         {
@@ -162,8 +181,33 @@ internal sealed class ExportedArchive
             );
         }
 
-        var values = Bytes(storage, MaxBytes).AsMemory((int)offset * bytes, (int)elements * bytes);
-        return new ExportedTensor(type, shape, values, stored.TensorMeta.RequiresGrad, $"{stored.PathName} {offset}");
+        Count(storage, MaxBytes);
+        storage.Open().Dispose(); // throws now if the entry's header is damaged
+        var pieces = ReadPieces(_open, storage.FullName, offset * bytes, elements * bytes);
+        return new ExportedTensor(type, shape, pieces, stored.TensorMeta.RequiresGrad, $"{stored.PathName} {offset}");
+    }
+
+    /// <summary>Reads a part of an entry. Each enumeration opens the file again, and each piece overwrites the previous one.</summary>
+    private static IEnumerable<ReadOnlyMemory<byte>> ReadPieces(
+        Func<Stream> open,
+        string name,
+        long skipped,
+        long length
+    )
+    {
+        using var zip = new ZipArchive(open());
+        using var stream = zip.GetEntry(name)?.Open() ?? Stream.Null;
+        var buffer = new byte[Math.Min(skipped + length, Pieces.Length * sizeof(float))];
+        for (var position = -skipped; position < length; )
+        {
+            var piece = buffer.AsMemory(0, (int)Math.Min(buffer.Length, position < 0 ? -position : length - position));
+            Fill(piece.Span, stream, name);
+            position += piece.Length;
+            if (position > 0)
+            {
+                yield return piece;
+            }
+        }
     }
 
     /// <summary>
@@ -191,11 +235,30 @@ internal sealed class ExportedArchive
             ),
         ];
 
-    private T Json<T>(string name) =>
-        JsonSerializer.Deserialize<T>(Bytes(_entries[name], MaxJsonBytes), ExportedProgram.Json)
-        ?? throw new JsonException("null");
+    private static void Fill(Span<byte> bytes, Stream entry, string name)
+    {
+        try
+        {
+            entry.ReadExactly(bytes);
+        }
+        catch (Exception e) when (e is EndOfStreamException or InvalidDataException)
+        {
+            throw new ExportedNetworkException($"it is incomplete: {Quote(name)} ends early; {Remedy}", e);
+        }
+    }
 
-    private byte[] Bytes(ZipArchiveEntry entry, long limit)
+    private T Json<T>(string name)
+    {
+        var entry = _entries[name];
+        Count(entry, MaxJsonBytes);
+        var bytes = new byte[entry.Length];
+        using var stream = entry.Open();
+        Fill(bytes, stream, entry.FullName);
+        return JsonSerializer.Deserialize<T>(bytes, ExportedProgram.Json) ?? throw new JsonException("null");
+    }
+
+    /// <summary>Counts an entry against the limits. Many tensors can share one entry, so it counts each time.</summary>
+    private void Count(ZipArchiveEntry entry, long limit)
     {
         _unread -= entry.Length;
         if (entry.Length > limit || _unread < 0)
@@ -204,28 +267,37 @@ internal sealed class ExportedArchive
                 $"it unpacks to more than the allowed {limit >> 20} MiB at {Quote(entry.FullName)}"
             );
         }
-
-        var bytes = new byte[entry.Length];
-        using var stream = entry.Open();
-        return stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false) == bytes.Length
-            ? bytes
-            : throw new ExportedNetworkException($"it is incomplete: {Quote(entry.FullName)} ends early; {Remedy}");
     }
 }
 
 /// <summary>A tensor in an archive.</summary>
-/// <param name="Values">The elements in row-major order, little-endian.</param>
+/// <param name="Pieces">The elements in row-major order, little-endian. Each enumeration reads them from the file.</param>
 /// <param name="IsTrained">True if the tensor requires gradients.</param>
 /// <param name="Location">File and offset of the data. Two tensors with the same location are the same tensor.</param>
 internal sealed record ExportedTensor(
     ScalarType Type,
     long[] Shape,
-    ReadOnlyMemory<byte> Values,
+    IEnumerable<ReadOnlyMemory<byte>> Pieces,
     bool IsTrained,
     string Location
 )
 {
-    public ReadOnlySpan<float> Floats => MemoryMarshal.Cast<byte, float>(Values.Span);
+    private ReadOnlySpan<float> Floats => MemoryMarshal.Cast<byte, float>(Values);
+
+    /// <summary>All elements. They stay in memory, so this is only for tensors that aren't trained.</summary>
+    private byte[] Values => field ??= [.. Pieces.SelectMany(piece => piece.ToArray())];
+
+    /// <summary>Reads the elements of a float32 tensor. Each piece overwrites the previous one.</summary>
+    public IEnumerable<ReadOnlyMemory<float>> ReadFloats()
+    {
+        float[]? buffer = null;
+        foreach (var piece in Pieces)
+        {
+            buffer ??= new float[piece.Length / sizeof(float)];
+            piece.Span.CopyTo(MemoryMarshal.AsBytes(buffer.AsSpan()));
+            yield return buffer.AsMemory(0, piece.Length / sizeof(float));
+        }
+    }
 
     /// <summary>Creates a new tensor with these values.</summary>
     public Tensor ToTensor(ComputeDevice device) =>
@@ -238,10 +310,10 @@ internal sealed record ExportedTensor(
     private long[] Numbers =>
         Type switch
         {
-            ScalarType.Int64 => MemoryMarshal.Cast<byte, long>(Values.Span).ToArray(),
-            ScalarType.Int32 => Array.ConvertAll(MemoryMarshal.Cast<byte, int>(Values.Span).ToArray(), number =>
+            ScalarType.Int64 => MemoryMarshal.Cast<byte, long>(Values).ToArray(),
+            ScalarType.Int32 => Array.ConvertAll(MemoryMarshal.Cast<byte, int>(Values).ToArray(), number =>
                 (long)number
             ),
-            _ => Array.ConvertAll(Values.ToArray(), number => (long)number),
+            _ => Array.ConvertAll(Values, number => (long)number),
         };
 }

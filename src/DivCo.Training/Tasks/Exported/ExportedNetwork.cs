@@ -151,8 +151,8 @@ internal sealed class ExportedNetwork
                     fullName,
                     tensor.Shape,
                     isDrawn && isParameter
-                        ? InitialValue.Like(tensor.Floats)
-                        : InitialValue.Given(tensor.Floats.ToArray())
+                        ? InitialValue.Like(tensor.ReadFloats())
+                        : InitialValue.Given(tensor.ReadFloats())
                 )
                 {
                     Update = StateUpdate.Sum,
@@ -216,9 +216,8 @@ internal sealed class ExportedNetwork
     {
         try
         {
-            using var stream = File.OpenRead(file);
             var network = new ExportedNetwork(
-                ExportedArchive.Read(stream),
+                ExportedArchive.Read(file),
                 name,
                 device,
                 model.AreDrawn,

@@ -27,8 +27,7 @@ public static class NetworkCheck
     /// <exception cref="ExportedNetworkException">The network can't be trained. The message says why and what to do.</exception>
     public static string? Run(string path)
     {
-        using var stream = File.OpenRead(path);
-        var archive = ExportedArchive.Read(stream);
+        var archive = ExportedArchive.Read(path);
         var network = new ExportedNetwork(archive, "network", ComputeDevice.Cpu);
         Run(network, _rows);
         try
@@ -58,10 +57,9 @@ public static class NetworkCheck
     /// <exception cref="ExportedNetworkException">The network doesn't work with one row. The message says why and what to do.</exception>
     internal static void RunOneRow(string path)
     {
-        using var stream = File.OpenRead(path);
         try
         {
-            Run(new ExportedNetwork(ExportedArchive.Read(stream), "network", ComputeDevice.Cpu), 1);
+            Run(new ExportedNetwork(ExportedArchive.Read(path), "network", ComputeDevice.Cpu), 1);
         }
         catch (ExportedNetworkException e)
         {
@@ -280,7 +278,8 @@ public static class NetworkCheck
     {
         // The gradient of this sum needs every parameter. So autograd notices any write, even one that leaves the values as they are.
         var factor = CreateInput([1]).requires_grad_();
-        var sum = stack([factor.sum(), .. parameters.Leaves.Values.Select(leaf => factor.mul(leaf).sum())]).sum();
+        var sum = stack([factor.sum(), .. parameters.Leaves.Values.Select(leaf => factor.mul(leaf.flatten()[0]).sum())])
+            .sum();
         var outputs = network.Call(parameters.Leaves, statistics, inputs);
         try
         {

@@ -10,20 +10,20 @@ internal sealed class PairedNetworks : IDisposable
         Device = device;
         var model = config.Model;
         Generator = new UNet(model, inputChannels);
-        GeneratorParameters = InitialWeights.Create(Generator.Parameters, config.Seed, device);
+        GeneratorParameters = new FlatTensors(Generator.Parameters, device);
         if (config.Paired!.Architecture == PairedArchitecture.Pix2Pix)
         {
             Discriminator = new PatchDiscriminator(model, "discriminator", inputChannels + model.Channels);
-            DiscriminatorParameters = InitialWeights.Create(Discriminator.Parameters, config.Seed, device);
+            DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
         }
         else
         {
             Discriminator = new PatchDiscriminator(model, "discriminator", model.Channels);
-            DiscriminatorParameters = InitialWeights.Create(Discriminator.Parameters, config.Seed, device);
+            DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
             RandomDiscriminator = new PatchDiscriminator(model, "discriminator2", model.Channels);
-            RandomDiscriminatorParameters = InitialWeights.Create(RandomDiscriminator.Parameters, config.Seed, device);
+            RandomDiscriminatorParameters = new FlatTensors(RandomDiscriminator.Parameters, device);
             Encoder = new ResNetEncoder(model);
-            EncoderParameters = InitialWeights.Create(Encoder.Parameters, config.Seed, device);
+            EncoderParameters = new FlatTensors(Encoder.Parameters, device);
         }
     }
 

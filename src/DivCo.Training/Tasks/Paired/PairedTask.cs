@@ -84,11 +84,9 @@ internal sealed class PairedTask : GanTask
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var parameters = state.Single(tensors => tensors.Layout == _networks.Generator.Parameters);
-        return _networks
-            .Generator.Forward(
-                parameters.Constants,
-                (input ?? Input(_pairs, condition, Device)).repeat(latents.shape[0], 1, 1, 1),
-                latents
+        input ??= Input(_pairs, condition, Device);
+        return GenerateEachOnce(latents, rows =>
+                _networks.Generator.Forward(parameters.Constants, input.repeat(rows.shape[0], 1, 1, 1), rows)
             )
             .MoveToOuterDisposeScope();
     }

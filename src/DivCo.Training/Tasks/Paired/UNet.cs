@@ -53,24 +53,25 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
     /// <returns>Images [rows, C, H, W] in (-1, 1).</returns>
     public Tensor Forward(IReadOnlyDictionary<string, Tensor> parameters, Tensor inputs, Tensor latents)
     {
+        // Each level frees what it no longer needs, unless autograd keeps it. At 256 pixels, that is most of the memory.
         var outputs = new Tensor[_depth + 1];
         outputs[0] = inputs;
         for (var level = 1; level <= _depth; level++)
         {
-            outputs[level] = Norm(level, Halve(parameters, level, outputs[level - 1], latents));
+            using var scope = NewDisposeScope();
+            outputs[level] = Norm(level, Halve(parameters, level, outputs[level - 1], latents))
+                .MoveToOuterDisposeScope();
         }
 
         var x = outputs[_depth];
         for (var level = _depth; level > 1; level--)
         {
-            // The skip connection passes on the level's input without the latent and before the activation.
-            x = cat(
-                [Layers.Normalize(Layers.ConvolveTransposed(parameters, Up(level), x.relu())), outputs[level - 1]],
-                1
-            );
+            using var scope = NewDisposeScope();
+            using var skip = outputs[level - 1]; // the level's input without the latent and before the activation
+            x = cat([Layers.Normalize(Double(parameters, level, x)), skip], 1).MoveToOuterDisposeScope();
         }
 
-        return Layers.ConvolveTransposed(parameters, Up(1), x.relu()).tanh();
+        return Double(parameters, 1, x).tanh();
     }
 
     /// <summary>
@@ -109,6 +110,14 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
         var joined =
             dim == 0 ? x : cat([x, latents.view(rows, dim, 1, 1).expand(rows, dim, x.shape[2], x.shape[3])], 1);
         return Layers.Convolve(parameters, Down(level), level == 1 ? joined : Layers.LeakyRelu(joined), stride: 2);
+    }
+
+    /// <summary>Runs a level of the upsampling path, and disposes its input.</summary>
+    private static Tensor Double(IReadOnlyDictionary<string, Tensor> parameters, int level, Tensor x)
+    {
+        using var active = x.relu();
+        x.Dispose();
+        return Layers.ConvolveTransposed(parameters, Up(level), active);
     }
 
     private Tensor Norm(int level, Tensor x) => level == 1 || level == _depth ? x : Layers.Normalize(x);

@@ -26,14 +26,14 @@ internal sealed class UnpairedNetworks : IDisposable
         ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Side);
         var encoded = config.Unpaired!.Reconstruction == Reconstruction.CrossCycle;
         Discriminators = new DomainDiscriminators(model, encoded);
-        ContentEncoderParameters = InitialWeights.Create(ContentEncoder.Parameters, config.Seed, device, type);
+        ContentEncoderParameters = new FlatTensors(ContentEncoder.Parameters, device, type);
         AttributeEncoderParameters = encoded
-            ? InitialWeights.Create(new AttributeEncoder(model).Parameters, config.Seed, device, type)
+            ? new FlatTensors(new AttributeEncoder(model).Parameters, device, type)
             : null;
-        GeneratorParameters = InitialWeights.Create(new Generator(model).Parameters, config.Seed, device, type);
-        DiscriminatorParameters = InitialWeights.Create(Discriminators.Parameters, config.Seed, device, type);
+        GeneratorParameters = new FlatTensors(new Generator(model).Parameters, device, type);
+        DiscriminatorParameters = new FlatTensors(Discriminators.Parameters, device, type);
         ContentDiscriminatorParameters = encoded
-            ? InitialWeights.Create(ContentDiscriminator.Parameters, config.Seed, device, type)
+            ? new FlatTensors(ContentDiscriminator.Parameters, device, type)
             : null;
     }
 

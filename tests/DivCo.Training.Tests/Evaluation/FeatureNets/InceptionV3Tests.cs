@@ -44,9 +44,8 @@ public sealed class InceptionV3Tests
         using var scope = NewDisposeScope();
         var found = TensorMemory.Floats(net.Features(TensorMemory.Float32(image, 1, 3, Side, Side))).ToArray();
 
-        using var file = File.OpenRead(folder.File("inception.pt2"));
         var weights = ExportedArchive
-            .Read(file)
+            .Read(folder.File("inception.pt2"))
             .Tensors.Select(each => new TensorRecord(
                 each.Key["blocks.".Length..],
                 each.Value.Shape,

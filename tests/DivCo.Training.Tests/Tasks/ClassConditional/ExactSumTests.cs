@@ -43,6 +43,7 @@ public sealed class ExactSumTests
     {
         using var scope = NewDisposeScope();
         using var task = new ClassConditionalTask(config, TestTrials.Modes, ComputeDevice.Cpu, float64);
+        InitialWeights.Draw(task.State, config.Seed);
         task.Begin(Step);
         var reference = new ReferenceGan(whole, TestTrials.Modes, task, Step, float64);
         foreach (var (update, loss) in task.Updates.Zip([reference.DiscriminatorLoss(), reference.GeneratorLoss()]))

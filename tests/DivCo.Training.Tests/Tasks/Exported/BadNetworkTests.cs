@@ -128,7 +128,7 @@ public sealed class BadNetworkTests
         var whole = File.ReadAllBytes(ExportedNetworks.PathOf("generator.pt2"));
         Assert.All(Enumerable.Range(0, 40), i =>
             Assert.Throws<ExportedNetworkException>(() =>
-                ExportedArchive.Read(new MemoryStream(whole, 0, whole.Length * i / 40))
+                ExportedArchive.Read(() => new MemoryStream(whole, 0, whole.Length * i / 40))
             )
         );
     }

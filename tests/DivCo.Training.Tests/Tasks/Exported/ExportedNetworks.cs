@@ -16,15 +16,14 @@ internal static class ExportedNetworks
 
     public static ExportedNetwork Open(Stream file, bool isForGpus = false)
     {
+        using var bytes = new MemoryStream();
         using (file)
         {
-            return new ExportedNetwork(
-                ExportedArchive.Read(file),
-                "generator",
-                ComputeDevice.Cpu,
-                isForGpus: isForGpus
-            );
+            file.CopyTo(bytes);
         }
+
+        var archive = ExportedArchive.Read(() => new MemoryStream(bytes.ToArray()));
+        return new ExportedNetwork(archive, "generator", ComputeDevice.Cpu, isForGpus: isForGpus);
     }
 
     public static float[] Floats(string file) =>

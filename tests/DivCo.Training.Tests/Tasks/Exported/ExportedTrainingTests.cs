@@ -91,8 +91,7 @@ public sealed class ExportedTrainingTests
         var trained = Weights(config)
             .Where(tensor => tensor.Name.StartsWith("encoder.", StringComparison.Ordinal))
             .ToList();
-        using var file = File.OpenRead(config.Model.Encoder!);
-        var given = ExportedArchive.Read(file).Tensors;
+        var given = ExportedArchive.Read(config.Model.Encoder!).Tensors;
         Assert.Equal(8, trained.Count);
         Assert.All(trained, tensor =>
             Assert.Equal(given[tensor.Name["encoder.".Length..]].ToFloats().ToArray(), tensor.Values.ToArray())

@@ -71,7 +71,7 @@ public sealed class GpuOperatorsTests
     [InlineData("discriminator.pt2")]
     public void A_network_without_such_operators_is_the_same_everywhere(string file)
     {
-        var graph = ExportedArchive.Read(File.OpenRead(ExportedNetworks.PathOf(file))).Program.GraphModule.Graph;
+        var graph = ExportedArchive.Read(ExportedNetworks.PathOf(file)).Program.GraphModule.Graph;
         Assert.Equal(TorchScriptWriter.Write(graph), TorchScriptWriter.Write(graph, isForGpus: true));
     }
 
@@ -87,7 +87,7 @@ public sealed class GpuOperatorsTests
                 ExportedNetworks.With("generator.pt2", "aten.tanh.", "aten.grid_sampler.").CopyTo(file);
             }
 
-            var archive = ExportedArchive.Read(File.OpenRead(path));
+            var archive = ExportedArchive.Read(path);
             _ = new ExportedNetwork(archive, "network", ComputeDevice.Cpu);
             var refusal = Assert.Throws<ExportedNetworkException>(() =>
                 new ExportedNetwork(archive, "network", new ComputeDevice(META, ""))

@@ -75,9 +75,8 @@ public sealed class SecondDerivativeTests
 
         float[] Features(bool isReplaced)
         {
-            using var file = File.OpenRead(ExportedNetworks.PathOf("layer-mixed.pt2"));
             var network = new ExportedNetwork(
-                ExportedArchive.Read(file),
+                ExportedArchive.Read(ExportedNetworks.PathOf("layer-mixed.pt2")),
                 "d",
                 ComputeDevice.Cpu,
                 false,

@@ -99,6 +99,7 @@ public sealed class GradientTests
     {
         using var scope = NewDisposeScope();
         using var task = new UnpairedTask(config, UnpairedTrials.Waves, ComputeDevice.Cpu, float64);
+        InitialWeights.Draw(task.State, config.Seed);
         task.Begin(Step);
         var sums = AllSums(config, 1)[0];
         var reference = new ReferenceDrit(config, UnpairedTrials.Waves, task, Step, float64);
