@@ -86,6 +86,12 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         (Tensor Live, Tensor Saved)[] backup = [];
         try
         {
+            // Graphs need about as much memory again. Don't just try: if memory runs out, cuDNN may switch to kernels with other bits for good.
+            if (state.Task.Device.Gpu!.UsedMemoryShare is > 0.5 and var used)
+            {
+                return $"they need as much memory as the training itself, but {used * 100:0} % of the GPU's memory is in use";
+            }
+
             backup = [.. Buffers.Select(buffer => (buffer, buffer.clone()))];
             Begin(state.Step);
             var graph = _graphs[kind] = new StepGraph(state.Task.Device, _pool, step);
@@ -99,7 +105,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            return e.Message.Split('\n')[0];
+            return TorchError.Describe(e);
         }
         finally
         {

@@ -39,6 +39,17 @@ internal sealed unsafe class CudaContext
     /// <summary>The GPU's number in libtorch, which is the same in the driver.</summary>
     public int Number { get; }
 
+    /// <summary>The share of the GPU's memory that any process has allocated, from 0 to 1. It includes what libtorch keeps for reuse.</summary>
+    public double UsedMemoryShare
+    {
+        get
+        {
+            nint total;
+            var free = Create("cuMemGetInfo_v2", (nint)(&total));
+            return 1 - ((double)free / total);
+        }
+    }
+
     public static CudaContext Of(int number) => _contexts.GetOrAdd(number, _ => new CudaContext(number));
 
     /// <summary>Returns the stream with this name. It doesn't wait for the default stream, nor the default stream for it.</summary>
@@ -72,7 +83,7 @@ internal sealed unsafe class CudaContext
     public void Copy(CudaContext peer, nint from, nint to, long bytes) =>
         Call("cuMemcpyPeerAsync", to, _handle, from, peer._handle, (nint)bytes, StreamFrom(peer));
 
-    /// <summary>Calls a function of the driver whose first argument receives a new handle, and returns the handle.</summary>
+    /// <summary>Calls a function of the driver whose first argument receives a handle or a size, and returns that.</summary>
     /// <inheritdoc cref="Call"/>
     public nint Create(string function, params ReadOnlySpan<nint> arguments)
     {

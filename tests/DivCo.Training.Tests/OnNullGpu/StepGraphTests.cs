@@ -144,6 +144,17 @@ public sealed class StepGraphTests : NullGpuTest
         Assert.DoesNotContain(Log.Problems, problem => problem.Kind == "race");
     }
 
+    [Fact]
+    public async Task A_GPU_that_is_more_than_half_full_captures_nothing()
+    {
+        using var ballast = Gpu(1).Empty([60L << 30], ScalarType.Byte);
+        var trained = await GpuTrial.Create("classes").Train(_ => Gpu(1), 1);
+        ballast.Dispose();
+        Gpu(1).ReleaseMemory();
+        Assert.Mentions(Assert.Single(trained.Tested)!, "75 %");
+        Assert.DoesNotContain(Log.Events, entry => entry.Kind == "captured");
+    }
+
     /// <summary>With two workers, the fault shows only in what a rank would send: a graph's test replaces what it receives.</summary>
     [Theory]
     [InlineData(1)]

@@ -222,6 +222,13 @@ CUresult cuEventSynchronize(CUevent event) {
 
 // ---- Memory
 
+CUresult cuMemGetInfo(size_t *unused, size_t *total) {
+    return in_context([&] {
+        *unused = free_bytes(current_gpu());
+        *total = settings().memory_bytes;
+    });
+}
+
 CUresult cuMemHostAlloc(void **pointer, size_t bytes, unsigned) {
     return in_context([&] { *pointer = allocate_pinned(bytes); });
 }

@@ -58,7 +58,7 @@ static void *map_pages(void *at, size_t bytes) {
     return pages;
 }
 
-static size_t free_bytes(const Gpu &gpu) {
+size_t free_bytes(const Gpu &gpu) {
     return settings().memory_bytes - std::min(gpu.used_bytes, settings().memory_bytes);
 }
 

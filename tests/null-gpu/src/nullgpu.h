@@ -250,6 +250,7 @@ int device_attribute(int attribute, const Gpu &gpu);
 void copy(void *to, const void *from, size_t bytes, cudaMemcpyKind kind, Stream &stream);
 void fill(void *to, int byte, size_t bytes, Stream &stream);
 void *allocate_pinned(size_t bytes);
+size_t free_bytes(const Gpu &gpu);
 void free_pinned(void *pointer);
 void register_pinned(void *pointer, size_t bytes);
 void unregister_pinned(void *pointer);

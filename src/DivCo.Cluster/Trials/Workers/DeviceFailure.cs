@@ -83,7 +83,7 @@ internal static partial class DeviceFailure
     )]
     private static partial Regex GpuMemory();
 
-    public static bool IsOutOfMemory(Exception failure) => IsOutOfMemory(failure.Message);
+    public static bool IsOutOfMemory(Exception failure) => IsOutOfMemory(TorchError.Describe(failure));
 
     private static bool IsOutOfMemory(string message) =>
         GpuMemory().IsMatch(message)
