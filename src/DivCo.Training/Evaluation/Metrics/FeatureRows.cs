@@ -104,7 +104,12 @@ internal static class RowProducts
 
         // |x|^2 + |y|^2 - 2 x·y. The inputs are float32 and the sum is float64, so cancellation costs only a few float64 ulps of the squared norms.
         Tensor Distances(Tensor block) =>
-            block.mul(block).sum(dim: 1, keepdim: true).add(squares, _one).add_(block.mm(transposed), _minusTwo).relu_();
+            block
+                .mul(block)
+                .sum(dim: 1, keepdim: true)
+                .add(squares, _one)
+                .add_(block.mm(transposed), _minusTwo)
+                .relu_();
     }
 
     /// <summary>Returns a range of rows as a new float64 tensor, [count, length].</summary>
