@@ -111,6 +111,16 @@ public sealed class TorchInstallationTests : IDisposable
         Assert.True(TorchInstallation.Find(_folder, "").IsUnverified);
     }
 
+    [Theory]
+    [InlineData("2.10.0+cu128", true)]
+    [InlineData("2.11.0+cu128", false)]
+    [InlineData("2.12.1+cu130", false)]
+    public void Only_the_tested_version_gets_CUDA_graphs(string version, bool getsGraphs)
+    {
+        var libtorch = new TorchInstallation(_folder, version, new Version(12, 8), IsOwn: false);
+        Assert.Equal(getsGraphs, StepGraphs.FindRisk(libtorch, usedMemory: 0) is null);
+    }
+
     [Fact]
     public void A_folder_without_libtorch_is_named_with_the_command_that_finds_it()
     {
