@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
@@ -30,7 +31,7 @@ public static class CacheFolder
                 pack.FullName,
                 pack.Length,
                 content,
-                !own.Exists(entry => entry.Facts.Witnesses.All(File.Exists))
+                !own.Exists(entry => entry.Facts.Witnesses.All(ImageScan.HasContent))
             ),
             Sum(CacheFiles.FolderIn(root), files[false], "lists of files, and unfinished packs"),
             Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "classifiers and features for evaluation"),

@@ -78,21 +78,6 @@ internal sealed class FolderSource : CachedSource
 
     private UInt128[] Stamps => _stamps ??= Stamp(_files);
 
-    /// <inheritdoc/>
-    /// <exception cref="DatasetException">Too many files are unusable, or a class or domain has no usable file. The message names some.</exception>
-    public override PackedImages Open()
-    {
-        var images = base.Open();
-        var (skipped, folders) = (images.Facts.Skipped, images.Facts.Report!.Folders);
-        return
-            skipped.Count <= Math.Max(1, _files.Length / ImageLimits.FilesPerSkipped)
-            && folders.All(folder => folder.Value > 0)
-            ? images
-            : throw new DatasetException(
-                $"dataset.path: {_root.Path}: {skipped.Count} of {CountText.Format(_files.Length, "file")} cannot be used (repair, convert or remove them): {Named(skipped)}"
-            );
-    }
-
     /// <summary>Adds the test images and the unused files to the report on training images.</summary>
     public FolderReport AddOtherFiles(FolderReport report)
     {
@@ -123,6 +108,7 @@ internal sealed class FolderSource : CachedSource
         base.IsCurrent(entry)
         && entry.Facts.Skipped.All(file => ImageScan.Read(_files[file.Number], _form).Fault is not null);
 
+    /// <exception cref="DatasetException">Too many files are unusable, or a class or domain has no usable file. The message names some.</exception>
     protected override SourceFacts WriteTo(PackWriter writer)
     {
         using var journal = new ScanJournal(writer);
@@ -152,9 +138,22 @@ internal sealed class FolderSource : CachedSource
             journal.Append(images[^1]);
         }
 
-        journal.KeepOnly(images);
         ReadingScope.Report("");
-        return Summarise(images, skipped, form, labels);
+        var facts = Summarise(images, skipped, form, labels);
+
+        // Fail before the previous pack is replaced. The files may be on a disk that is gone, and that pack may be their only copy.
+        if (
+            skipped.Count > Math.Max(1, _files.Length / ImageLimits.FilesPerSkipped)
+            || facts.Report!.Folders.Any(folder => folder.Value == 0)
+        )
+        {
+            throw new DatasetException(
+                $"dataset.path: {_root.Path}: {skipped.Count} of {CountText.Format(_files.Length, "file")} cannot be used (repair, convert or remove them): {Named(skipped)}"
+            );
+        }
+
+        journal.KeepOnly(images);
+        return facts;
 
         ScanResult Read(int number) =>
             Recover(journal.Find(stamps[number]))
@@ -185,7 +184,7 @@ internal sealed class FolderSource : CachedSource
 
     private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
 
-    private static string Named(IReadOnlyList<SkippedFile> faulty)
+    private static string Named(List<SkippedFile> faulty)
     {
         if (faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1)
         {

@@ -38,7 +38,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
 
     /// <summary>Maps the pack. First writes it if it's missing, outdated or damaged, or waits for another process that does.</summary>
     /// <inheritdoc/>
-    public virtual PackedImages Open()
+    public PackedImages Open()
     {
         var decoder = typeof(SkiaSharp.SKCodec).Assembly.GetName().Version;
         var key = Digest.Of($"{Version} {decoder} {Title}").ToString()[..CacheFiles.KeyLength];

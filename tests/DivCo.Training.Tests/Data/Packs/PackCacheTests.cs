@@ -215,6 +215,24 @@ public sealed class PackCacheTests : IDisposable
     }
 
     [Fact]
+    public void A_pack_survives_while_the_targets_of_its_links_are_gone()
+    {
+        Directory.Move(_tree.File("a"), _tree.File(".disk"));
+        Directory.CreateDirectory(_tree.File("a"));
+        for (var i = 0; i < Count; i++)
+        {
+            File.CreateSymbolicLink(_tree.File($"a/{i}.png"), _tree.File($".disk/{i}.png"));
+        }
+
+        Open();
+        var whole = File.ReadAllBytes(Pack);
+        Directory.Delete(_tree.File(".disk"), recursive: true);
+        Assert.Throws<DatasetException>(() => Open());
+        CacheFolder.Clear(_cache.Path);
+        Assert.Equal(whole, File.ReadAllBytes(Pack));
+    }
+
+    [Fact]
     public void Every_level_gets_the_correctly_rounded_value()
     {
         byte[] levels = [.. Enumerable.Range(0, 10_007).Select(i => (byte)i)];
