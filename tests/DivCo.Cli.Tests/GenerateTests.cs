@@ -134,6 +134,9 @@ public sealed class GenerateTests : IDisposable
         Assert.Mentions(await Refuse(2, checkpoint, "--input", At("style.png")), "--input", "--condition");
         Assert.Mentions(await Refuse(2, checkpoint, "--style", At("style.png")), "--style", "bicycle_gan");
         Assert.Mentions(await Refuse(2, checkpoint, "--devices", "cuda:1,2"), "--devices", "cuda:1");
+
+        var paired = new UntrainedCheckpoint("paired").Write(At("paired"));
+        Assert.Mentions(await Refuse(2, paired, "--input", At("style.png"), "--from", "B"), "--from", "direction");
     }
 
     [Fact]

@@ -113,6 +113,14 @@ internal static class GenerateCommand
     {
         // 1. Load the model, and choose the conditions and the latents.
         var (checkpoint, config) = (inference.Checkpoint, inference.Checkpoint.Config);
+        if (arguments.GetResult(From) is { Implicit: false } && config.Task == "paired")
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "--from: task paired translates only in the direction that it was trained in; remove the option, or train with another dataset.direction"
+            );
+        }
+
         var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, inference) : null;
         var dataset = inputs is null
             ? Data(checkpoint, arguments.GetValue(Part)!)
