@@ -89,7 +89,9 @@ public sealed class ProgramTests : IDisposable
     public async Task Features_that_cannot_fit_into_memory_are_refused_before_the_classifier_is_trained()
     {
         var checkpoint = new UntrainedCheckpoint().Write(_folder);
-        Dictionary<string, string> small = new() { ["DOTNET_GCHeapHardLimit"] = "0x10000000" };
+
+        // .NET treats this setting like the limit of a container.
+        Dictionary<string, string> small = new() { ["DOTNET_GCTotalPhysicalMemory"] = "0x10000000" };
         var call = await RunAsync(AppContext.BaseDirectory, small, "evaluate", checkpoint, "--samples", "100000");
         Assert.Equal(1, call.Code);
         Assert.Mentions(call.Error, "100000", "MB", "269 MB");

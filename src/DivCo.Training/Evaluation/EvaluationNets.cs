@@ -52,7 +52,7 @@ internal sealed class EvaluationNets : IDisposable
             var length = wantsFeatures ? Features?.Length ?? ClassifierNetwork.Features : 0;
             BatchRunner.CheckMemory(
                 EstimateBytes(settings, training, length),
-                BatchRunner.HostMemory,
+                HostMemory.Bytes,
                 $"comparing {settings.Samples} images",
                 "use fewer samples"
             );

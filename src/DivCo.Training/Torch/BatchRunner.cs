@@ -13,9 +13,6 @@ public sealed record BatchRunner(int Threads, CancellationToken Abort)
     /// <summary>Computes on the calling thread, and can't be cancelled.</summary>
     public static BatchRunner Inline { get; } = new(1, CancellationToken.None);
 
-    /// <summary>Memory that this process may use: the machine's, or the limit of its container.</summary>
-    public static long HostMemory => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-
     /// <summary>Gets the current activity, such as "generating images", and the share of it that is done.</summary>
     public Action<string, double>? Progress { get; init; }
 

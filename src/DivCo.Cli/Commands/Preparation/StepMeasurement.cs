@@ -55,7 +55,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             ReportEvery = 1,
             CheckpointEvery = int.MaxValue,
         };
-        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, Processor.MemoryBytes);
+        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
         using var replica = new TrainingReplica(
             config,
             DatasetCatalog.Open(config, Split.Train, root),

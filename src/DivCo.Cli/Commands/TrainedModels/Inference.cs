@@ -79,7 +79,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     /// <inheritdoc cref="BatchRunner.CheckMemory"/>
     public BatchRunner FitIntoMemory(long pixels, string work, string advice = "use a device with more memory")
     {
-        var memory = Device == ComputeDevice.Cpu ? BatchRunner.HostMemory : GpuDriver.Start([]).Gpus[0].MemoryBytes;
+        var memory = Device == ComputeDevice.Cpu ? HostMemory.Bytes : GpuDriver.Start([]).Gpus[0].MemoryBytes;
         var weights = Checkpoint.Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
         var batch = pixels * ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
         BatchRunner.CheckMemory(weights + batch, memory, work, advice);

@@ -446,7 +446,7 @@ internal sealed class DeviceTrial(
     private void CheckMemory(TrainingConfig config, int workers) =>
         TrialMemory
             .Estimate(config)
-            .ThrowIfAbove(options.Devices.Max(slot => slot.Gpu?.MemoryBytes), Processor.MemoryBytes, workers);
+            .ThrowIfAbove(options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
     private void ReadEvaluation(TrainingConfig config)

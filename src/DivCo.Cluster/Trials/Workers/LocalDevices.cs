@@ -65,7 +65,7 @@ internal sealed class LocalDevices : IDisposable
         )
         {
             Model = ModelOf(slot, device),
-            MemoryBytes = slot.Gpu?.MemoryBytes ?? Processor.MemoryBytes,
+            MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
             Driver = slot.Gpu?.Driver ?? "",
             Libtorch = device is null ? "" : TorchInstallation.Current.Version,
         };

@@ -1,0 +1,17 @@
+namespace DivCo.Training.Torch;
+
+/// <summary>The main memory of this machine.</summary>
+public static class HostMemory
+{
+    /// <summary>Memory that this process may use: the machine's, or the limit of its container.</summary>
+    /// <remarks>In a container, .NET counts only 75 % of the limit as available. Its threshold for a high load is 90 % of the whole limit.</remarks>
+    public static long Bytes
+    {
+        get
+        {
+            var info = GC.GetGCMemoryInfo();
+            var (available, threshold) = (info.TotalAvailableMemoryBytes, info.HighMemoryLoadThresholdBytes);
+            return available >= threshold ? available : threshold / 9 * 10;
+        }
+    }
+}
