@@ -386,6 +386,9 @@ public sealed class TrainingConfigException(string message, Exception? inner = n
 /// <summary>The images that a trial trains on, and their preparation.</summary>
 public sealed record DatasetConfig
 {
+    internal const int MinLoadSize = 32,
+        MaxLoadSize = 1024;
+
     [Setting(
         "dataset.name",
         "Data set to train on; image-folder means your own images.",
@@ -407,8 +410,8 @@ public sealed record DatasetConfig
     [Setting(
         "dataset.load_size",
         "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
-        Min = 32,
-        Max = 1024,
+        Min = MinLoadSize,
+        Max = MaxLoadSize,
         DefaultFrom = nameof(LoadSizeDefault)
     )]
     public int? LoadSize { get; init; }

@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
 
 namespace DivCo.Training.Data.Packs;
@@ -93,10 +94,19 @@ internal sealed class DataPack : IImageSource
                 "has images that differ in size or aren't square, which this version of divco can't read",
             _ when size < _request.ImageSize
                     || (size != (_request.LoadSize ?? _request.ImageSize) && !IsTestSize(size)) =>
-                $"has images of {size} x {size}, and packs aren't resized; set dataset.load_size: {size}, and model.image_size to at most that",
+                $"has images of {size} x {size}, and packs aren't resized; {AdviseOn(size)}",
             _ => null,
         };
     }
+
+    private string AdviseOn(int size) =>
+        size switch
+        {
+            _ when _request.Split == Split.Test => $"write it with images of model.image_size, {_request.ImageSize}",
+            < DatasetConfig.MinLoadSize or > DatasetConfig.MaxLoadSize =>
+                $"write it with a size from {DatasetConfig.MinLoadSize} to {DatasetConfig.MaxLoadSize}",
+            _ => $"set dataset.load_size: {size}, and model.image_size to at most that",
+        };
 
     private bool IsTestSize(int size) => _request.Split == Split.Test && size == _request.ImageSize;
 }

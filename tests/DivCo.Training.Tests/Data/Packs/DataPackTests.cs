@@ -107,7 +107,15 @@ public sealed class DataPackTests : IDisposable
     {
         Write("train.pack", Classes, (Size, 0), (Size, 1));
         Assert.Mentions(Refusal(Request with { Channels = 3 }).Message, "model.channels: 1");
-        Assert.Mentions(Refusal(Request with { LoadSize = 5 }).Message, "dataset.load_size: 4");
+        Assert.Mentions(Refusal(Request with { LoadSize = 5 }).Message, "4 x 4", "32", "1024");
+        Write("train.pack", Classes, (40, 0), (40, 1));
+        Assert.Mentions(Refusal(Request).Message, "dataset.load_size: 40");
+        Write("test.pack", Classes, (50, 0));
+        Assert.DoesNotContain(
+            "load_size",
+            Refusal(Request with { Split = Split.Test }).Message,
+            StringComparison.Ordinal
+        );
         Write("train.pack", Classes, (Size, 0), (Size + 1, 1));
         Assert.Mentions(Refusal(Request).Message, "differ in size");
     }
