@@ -9,6 +9,8 @@ internal sealed class DataPack : IImageSource
     private const string Train = "train.pack",
         Test = "test.pack";
 
+    private const int MaxNameLength = 255;
+
     private readonly DatasetRequest _request;
     private readonly Pack _pack;
 
@@ -88,6 +90,8 @@ internal sealed class DataPack : IImageSource
         {
             _ when labels == 0 || (labels < Description.Names.Count && !mayLack) =>
                 $"has images of {labels} classes or domains, but needs some for each of its names",
+            _ when Description.Names.Any(name => name.Length is 0 or > MaxNameLength || name.Any(char.IsControl)) =>
+                $"has a name that can't be shown; use 1 to {MaxNameLength} characters, without control characters",
             _ when kind != (_request.Kind ?? DatasetKind.LabelledImages) => $"is for task {DatasetKinds.TaskOf(kind)}",
             _ when channels != _request.Channels => $"has {channels} channels; set model.channels: {channels}",
             _ when Array.Exists(rows, row => (row.Height, row.Width) != (size, size)) =>

@@ -88,6 +88,8 @@ public sealed class DataPackTests : IDisposable
     [InlineData("\"names\"", "\"newer\": 1, \"names\"", "newer")]
     [InlineData("1,", "4,", "4 channels")]
     [InlineData("\"a\"", "\"../a\"", "names")]
+    [InlineData("\"a\"", "\"\\u001b[2J\"", "control characters")]
+    [InlineData("\"a\"", "\"\"", "255")]
     [InlineData("\"a\"", "null", "names")]
     [InlineData("\"a\", ", "", "row 1")]
     [InlineData("\"b\"", "\"b\", \"c\"", "each of its names")]
