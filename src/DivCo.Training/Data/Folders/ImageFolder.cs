@@ -100,10 +100,14 @@ public sealed record FolderReport(
         var source = ImageFolder.Find(request);
         var images = source.Open();
         var report = images.Facts.Report!;
-        var isTraining = request.Split == Split.Train;
         return (
             images.ToDataset(),
-            isTraining && source is FolderSource folder ? folder.AddOtherFiles(report) : report
+            (request.Split, source) switch
+            {
+                (Split.Train, FolderSource folder) => folder.AddOtherFiles(report),
+                (Split.Train, DataPack pack) => pack.AddOtherFiles(report),
+                _ => report,
+            }
         );
     }
 }

@@ -11,6 +11,7 @@ internal sealed class DataPack : IImageSource
 
     private const int MaxNameLength = 255;
 
+    private readonly string _root;
     private readonly DatasetRequest _request;
     private readonly Pack _pack;
 
@@ -30,7 +31,7 @@ internal sealed class DataPack : IImageSource
             };
         }
 
-        (_request, _pack) = (request, Map(isFolder ? path : root));
+        (_root, _request, _pack) = (root, request, Map(isFolder ? path : root));
         if (isTest && !Map(Path.Combine(root, Train)).Index.Description.Names.SequenceEqual(Description.Names))
         {
             throw Refusal(path, $"has other names than {Train}; give both the same names in the same order");
@@ -68,6 +69,21 @@ internal sealed class DataPack : IImageSource
             },
         };
         return new PackedImages(_request, _pack.Index, _pack, facts, source: null);
+    }
+
+    /// <summary>Adds the test images, and the image files beside the packs, to the report on training images.</summary>
+    public FolderReport AddOtherFiles(FolderReport report)
+    {
+        var test = Path.Combine(_root, Test);
+        var unread = Directory.Exists(_root)
+            ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count())
+            : 0;
+        return report with
+        {
+            HeldBack = File.Exists(test) ? Map(test).Index.Rows.Length : 0,
+            LeftOut =
+                unread > 0 ? [new(unread, "image", $"in a folder with {Train}, which is read instead", [_root])] : [],
+        };
     }
 
     private static Pack Map(string path)

@@ -71,7 +71,9 @@ public sealed class DataPackTests : IDisposable
     {
         var sha256 = Write("train.pack", Classes, (Size, 0), (Size, 1), (Size, 1));
         Write("test.pack", Classes, (Size, 1));
+        File.WriteAllText(_folder.File("unread.png"), "");
         var (images, report) = FolderReport.Open(Request);
+        Assert.Equal((1, 1), (report.HeldBack, Assert.Single(report.LeftOut).Count));
         Assert.Equal(sha256, images.Sha256);
         Assert.Equal([new("a", 1), new("b", 2)], report.Folders);
         Assert.Equal(1, ((LabelledImages)DatasetCatalog.Open(Request with { Split = Split.Test })).Label(0));
