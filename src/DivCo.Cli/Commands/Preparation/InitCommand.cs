@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Numerics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
@@ -15,7 +16,10 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco init</c>: writes a first sweep file for a folder of images.</summary>
 internal static class InitCommand
 {
-    public static readonly Argument<string> Folder = new("folder") { Description = "Folder with your images" };
+    public static readonly Argument<string> Folder = new("folder")
+    {
+        Description = "Folder with your images, or a pack",
+    };
 
     public static readonly Option<string?> File = new("--file")
     {
@@ -26,15 +30,16 @@ internal static class InitCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(arguments.GetValue(Folder)!));
-        if (!Directory.Exists(folder))
+        if (!DatasetCatalog.Exists(folder))
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"there is no folder {folder}{UserPath.ExplainMissing(folder)}; give the folder that holds your images"
+                $"there is no folder {folder}{UserPath.ExplainMissing(folder)}; give the folder that holds your images, or a .pack file"
             );
         }
 
-        var name = SweepId.NameFrom(Path.GetFileName(folder)) ?? "images";
+        var stem = Directory.Exists(folder) ? Path.GetFileName(folder) : Path.GetFileNameWithoutExtension(folder);
+        var name = SweepId.NameFrom(stem) ?? "images";
         var file = Path.GetFullPath(arguments.GetValue(File) ?? $"{name}.yaml");
         if (System.IO.File.Exists(file))
         {
@@ -53,7 +58,8 @@ internal static class InitCommand
             guess.Images,
             guess.HeldBack,
             guess.Subfolders,
-            hasGpus: await LocalMachine.HasGpusAsync(terminal, cancel)
+            hasGpus: await LocalMachine.HasGpusAsync(terminal, cancel),
+            guess.Packed
         );
         var sweep = SweepFile.Parse(file, text);
         if (sweep.Errors is [var error, ..])
@@ -118,7 +124,7 @@ internal static class InitCommand
 
         // Don't use a relative path that also exists in DIVCO_DATA. Servers look there first, and would use the wrong images.
         var data = Environment.GetEnvironmentVariable("DIVCO_DATA");
-        var isHidden = !string.IsNullOrEmpty(data) && Directory.Exists(Path.Combine(data, path));
+        var isHidden = !string.IsNullOrEmpty(data) && DatasetCatalog.Exists(Path.Combine(data, path));
         return isBelow && !isHidden ? path : folder;
     }
 }
@@ -132,6 +138,7 @@ internal static class FirstSweep
     /// <param name="images">Number of training images. The batch can't be larger.</param>
     /// <param name="heldBack">Number of test images.</param>
     /// <param name="hasGpus">True if this machine trains on GPUs, which need a different number of shards.</param>
+    /// <param name="packed">Size and channels of a pack's images. Null for image files.</param>
     public static string Write(
         string name,
         string path,
@@ -139,7 +146,8 @@ internal static class FirstSweep
         int images,
         int heldBack,
         bool subfolders,
-        bool hasGpus = false
+        bool hasGpus = false,
+        (int Size, int Channels)? packed = null
     )
     {
         // The usual batch size, and the number of images for each sample: 'paired' and 'unpaired' need two.
@@ -157,7 +165,16 @@ internal static class FirstSweep
 
         var trial = new TrialSpec { Task = task, BatchSize = batch };
         var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), hasGpus);
-        var dataset = $"{{name: image-folder, path: {Quote(path)}{(subfolders ? ", subfolders: true" : "")}}}";
+        var dataset = $"name: image-folder, path: {Quote(path)}{(subfolders ? ", subfolders: true" : "")}";
+        var model = "{image_size: 32, width: 16}   # with a GPU: image_size 64, 128 or 256, width 64";
+        if (packed is var (size, channels))
+        {
+            var largest = Math.Clamp(1 << BitOperations.Log2((uint)size), 32, 256);
+            dataset += $", load_size: {size}";
+            model =
+                $"{{image_size: {largest}, channels: {channels}, width: 16}}   # packs are cropped to image_size, not resized; with a GPU: width 64";
+        }
+
         var evaluation =
             heldBack > 0
                 ? $"\n    # evaluation: {{}}                 # compares checkpoints with {CountText.Format(heldBack, "test image")}"
@@ -173,8 +190,8 @@ internal static class FirstSweep
               # limits: {max_trials: 5}
               trial:
                 task: {{task}}
-                dataset: {{dataset}}
-                model: {image_size: 32, width: 16}   # with a GPU: image_size 64, 128 or 256, width 64
+                dataset: {{{dataset}}}
+                model: {{model}}
                 optimizer: {lr: 5e-4, average: 0.999}
                 batch_size: {{batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices

@@ -1,3 +1,5 @@
+using DivCo.Training.Data.Packs;
+
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>A guess at what a user wants to train, based on a folder of images.</summary>
@@ -11,11 +13,19 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 {
     private const int MostFiles = 50;
 
-    /// <summary>Guesses the kind of data in a folder.</summary>
-    /// <param name="path">Absolute path of the folder.</param>
+    /// <summary>Size and channels of a pack's images, which training can't convert. Null for image files.</summary>
+    public (int Size, int Channels)? Packed { get; init; }
+
+    /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
+    /// <param name="path">Absolute path of the folder or the pack.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
     public static FolderGuess Create(string path)
     {
+        if (DataPack.IsAt(path))
+        {
+            return DataPack.Guess(path);
+        }
+
         var root = new FolderTree(Path.TrimEndingDirectorySeparator(path));
         var request = new DatasetRequest(ImageFolder.DatasetName, Split.Train, 32, 3, DataRoot: null) { Path = path };
         var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);

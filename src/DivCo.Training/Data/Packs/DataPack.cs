@@ -44,6 +44,20 @@ internal sealed class DataPack : IImageSource
 
     public static bool IsAt(string root) => File.Exists(root) || File.Exists(Path.Combine(root, Train));
 
+    /// <summary>Returns the kind, number and form of the images in the packs at <paramref name="root"/>.</summary>
+    /// <exception cref="DatasetException">A pack is damaged or not supported.</exception>
+    public static FolderGuess Guess(string root)
+    {
+        var (rows, description, _) = Map(Directory.Exists(root) ? Path.Combine(root, Train) : root).Index;
+        var inFirst = rows.Count(row => row.Label == 0);
+        var images =
+            description.Kind == DatasetKind.ImageDomains ? Math.Min(inFirst, rows.Length - inFirst) : rows.Length;
+        return new(description.Kind, Subfolders: false, images, CountTest(root))
+        {
+            Packed = rows is [var first, ..] ? (first.Width, description.Parts[0].Channels) : null,
+        };
+    }
+
     public PackedImages Open()
     {
         var (rows, sha256) = (_pack.Index.Rows, _pack.Index.Sha256);
@@ -74,17 +88,19 @@ internal sealed class DataPack : IImageSource
     /// <summary>Adds the test images, and the image files beside the packs, to the report on training images.</summary>
     public FolderReport AddOtherFiles(FolderReport report)
     {
-        var test = Path.Combine(_root, Test);
         var unread = Directory.Exists(_root)
             ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count())
             : 0;
         return report with
         {
-            HeldBack = File.Exists(test) ? Map(test).Index.Rows.Length : 0,
+            HeldBack = CountTest(_root),
             LeftOut =
                 unread > 0 ? [new(unread, "image", $"in a folder with {Train}, which is read instead", [_root])] : [],
         };
     }
+
+    private static int CountTest(string root) =>
+        Path.Combine(root, Test) is var path && File.Exists(path) ? Map(path).Index.Rows.Length : 0;
 
     private static Pack Map(string path)
     {
