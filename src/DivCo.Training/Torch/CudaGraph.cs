@@ -122,6 +122,10 @@ internal sealed unsafe class CudaGraph : IDisposable
         )
         {
             _object = null;
+
+            // An open capture would make this thread's next wait fail.
+            nint abandoned;
+            _ = _gpu.TryCall("cuStreamEndCapture", Stream, (nint)(&abandoned));
         }
 
         _ = ((delegate* unmanaged<nint, int>)_leaveStream)(_streamGuard);
