@@ -137,6 +137,7 @@ public sealed class BadInputTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Ids_that_are_unknown_or_taken_and_servers_that_are_away_have_their_exit_codes()
     {
         await using var scenario = new Scenario();

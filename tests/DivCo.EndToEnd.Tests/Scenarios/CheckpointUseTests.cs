@@ -9,6 +9,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class CheckpointUseTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task Images_and_weights_come_out_of_a_folder_and_out_of_a_cluster_alike()
     {
         await using var scenario = new Scenario();

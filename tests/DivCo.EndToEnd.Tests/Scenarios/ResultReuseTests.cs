@@ -6,6 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class ResultReuseTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_sweep_that_is_submitted_again_has_the_same_table_and_trains_only_what_is_new()
     {
         await using var scenario = new Scenario { TakesEarlierResults = true };

@@ -7,6 +7,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class SweepApiTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_sweep_is_shown_in_pages_and_by_its_changes()
     {
         await using var scenario = new Scenario();

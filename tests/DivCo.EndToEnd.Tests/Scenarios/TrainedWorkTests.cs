@@ -111,6 +111,7 @@ public sealed class TrainedWorkTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_sweep_neither_takes_over_nor_deletes_files_of_the_user()
     {
         await using var scenario = new Scenario();

@@ -61,7 +61,7 @@ public sealed class KnownAnswersTests : IDisposable
         );
 
     [Fact]
-    [Trait("speed", "slow")]
+    [Trait("speed", "long")]
     public void Pairs() =>
         Check(
             PairedTrials.Config(),

@@ -17,6 +17,7 @@ public sealed class ExactnessTests
         Check(UnpairedTrials.Config(data, negatives, terms));
 
     [Fact]
+    [Trait("speed", "long")]
     public void The_state_is_the_same_with_all_terms_at_once() =>
         Check(UnpairedTrials.Config(2, 2).With(Terms.All with { ExtraCode = true }));
 

@@ -9,6 +9,7 @@ namespace DivCo.Training.Tests.Tasks.Unpaired;
 public sealed class UnpairedRunTests(ITestOutputHelper output)
 {
     [Fact]
+    [Trait("speed", "long")]
     public void A_stopped_training_goes_on_to_the_same_state()
     {
         var config = UnpairedTrials.Config(2, 2) with { Steps = 4 };
