@@ -57,6 +57,11 @@ class Training:
 
 
 class GraphTests(NullGpuTest):
+    def test_sizes_that_depend_on_values_are_right(self):
+        values = torch.tensor([0.0, 2, 0, 3], device="cuda")
+        self.assertEqual([[1], [3]], values.nonzero().tolist())
+        self.assertEqual([2, 3], values.masked_select(values > 0).tolist())
+
     def test_two_graphs_in_one_pool_train_like_eager_steps_and_like_the_cpu(self):
         torch.manual_seed(1)
         network = nn.Sequential(nn.Conv2d(1, 4, 3, bias=False), nn.BatchNorm2d(4), nn.ReLU(), nn.Flatten(), nn.Linear(144, 1))

@@ -81,8 +81,8 @@ public sealed class ExportedLayersTests : NullGpuTest
     {
         _ = NetworkCheck.Run(file.FullName);
 
-        // The null GPU can't compute tensors without memory, or sizes that depend on values. Earlier layers have made DivCo's constants by then.
-        Set("values", file.Name is "layer-lp_pool.pt2" or "layer-prod_of_all.pt2" ? "none" : "all");
+        // The null GPU can't compute tensors without memory. Earlier layers have made DivCo's constants by then.
+        Set("values", file.Name == "layer-lp_pool.pt2" ? "none" : "all");
         (string, Precision, double)[] settings =
         [
             ("float32", Precision.Float32, 0),

@@ -232,10 +232,32 @@ Launched run_on_gpu(const c10::OperatorHandle &handle, c10::DispatchKeySet keys,
     return nullgpu_end_operator();
 }
 
+// These operators allocate as much as a kernel has counted. An empty kernel leaves an arbitrary number there.
+bool counts_its_size(const c10::OperatorName &name) {
+    return name.overload_name.empty() && (name.name == "aten::nonzero" || name.name == "aten::masked_select");
+}
+
+// The copies wait for the GPU and break a capture, as the download of the count does.
+void run_on_cpu(const c10::OperatorHandle &handle, Stack *stack) {
+    auto arguments = stack->end() - handle.schema().arguments().size();
+    c10::Device device = arguments->toTensor().device();
+    for (auto argument = arguments; argument != stack->end(); ++argument) {
+        *argument = argument->toTensor().cpu();
+    }
+
+    handle.callBoxed(stack);
+    stack->back() = stack->back().toTensor().to(device);
+}
+
 void run_on_gpu_and_cpu(const c10::OperatorHandle &handle, c10::DispatchKeySet keys, Stack *stack) {
     // Without values, the process measures time. So this thread stops coming here.
     if (nullgpu_values() == Values::None) {
         c10::impl::tls_set_dispatch_key_included(DispatchKey::Fake, false);
+    }
+
+    if (keys.has_backend(c10::BackendComponent::CUDABit) && counts_its_size(handle.operator_name())) {
+        run_on_cpu(handle, stack);
+        return;
     }
 
     // The operators that this one calls don't come here again.
