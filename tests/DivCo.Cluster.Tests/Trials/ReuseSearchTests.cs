@@ -80,6 +80,25 @@ public sealed class ReuseSearchTests : IDisposable
         Assert.Equal([_own.Id], _asked);
     }
 
+    [Fact]
+    public async Task A_trial_that_loses_its_server_during_the_search_searches_again()
+    {
+        var answer = _data;
+        _data = _ => Task.FromException<TrialData?>(new SiloUnavailableException());
+        Assert.Equal((false, null), await _results.Find(State(run: 1), _own));
+
+        _data = answer;
+        Assert.NotNull((await _results.Find(State(run: 1), _own)).Results);
+    }
+
+    [Fact]
+    public async Task A_trial_whose_search_fails_trains_and_says_why()
+    {
+        _data = _ => Task.FromException<TrialData?>(new IOException("stale handle"));
+        Assert.Equal((true, null), await _results.Find(State(run: 1), _own));
+        Assert.Mentions(_results.Remark!, "stale handle");
+    }
+
     public void Dispose() => _folder.Dispose();
 
     private static TrialState State(int run) =>

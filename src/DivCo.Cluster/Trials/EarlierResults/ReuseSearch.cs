@@ -100,16 +100,25 @@ internal sealed class ReuseSearch(
         }
 
         _search = null;
-        if (search.IsFaulted)
+        try
         {
-            log.LogWarning(
-                "{Trial}: the search for earlier results failed: {Message}",
-                id,
-                search.Exception.InnerException?.Message
-            );
+            return (true, await search);
         }
+        catch (Exception e)
+        {
+            log.LogWarning("{Trial}: the search for earlier results failed: {Message}", id, e.Message);
+            if (_searchedClass is null)
+            {
+                return (true, null);
+            }
 
-        return (true, search.IsCompletedSuccessfully ? await search : null);
+            // If the device's server is gone, the trial will get another device, and search there.
+            Remark =
+                e is OrleansException
+                    ? null
+                    : $"trains from the beginning: the search for earlier results failed: {e.Message}";
+            return (Remark is not null, null);
+        }
     }
 
     private async Task<ReusedResults?> Search(TrialState state, Device? device)
