@@ -11,17 +11,24 @@ public static class LocalBoard
 {
     /// <summary>Serves the pages until it's cancelled.</summary>
     /// <param name="results">The folder from which <paramref name="api"/> answers. Empty for a cluster.</param>
+    /// <param name="port">0 for any free port.</param>
+    /// <param name="allowedHosts">See <see cref="AllowedHosts.Names"/>.</param>
     /// <param name="started">Gets the address that logs a browser in.</param>
-    public static async Task RunAsync(CallInvoker api, string results, Action<string> started, CancellationToken cancel)
+    public static async Task RunAsync(
+        CallInvoker api,
+        string results,
+        int port,
+        string? allowedHosts,
+        Action<string> started,
+        CancellationToken cancel
+    )
     {
         var builder = WebApplication.CreateSlimBuilder(
             new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory }
         );
-        builder.Configuration.AddEnvironmentVariables("DIVCO_");
         builder.Logging.SetMinimumLevel(LogLevel.Warning);
-        builder.WebHost.ConfigureKestrel(kestrel =>
-            kestrel.Listen(IPAddress.Loopback, builder.Configuration.GetValue("port", 0))
-        );
+        builder.Logging.AddFilter("Microsoft.Extensions.Hosting", LogLevel.None); // the caller reports a port that is taken
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, port));
 
         // Browsers log in with a random secret instead of the user's token, so that other users of this machine can't get the token.
         var secret = AccessToken.Create(RandomNumberGenerator.GetBytes(32));
@@ -41,7 +48,8 @@ public static class LocalBoard
                         )
                     ),
             sessions,
-            results
+            results,
+            allowedHosts
         );
         await app.StartAsync(cancel);
         started($"{app.Urls.Single()}/{await sessions.AddressFor(secret)}");

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Encodings.Web;
 using DivCo.Board.Pages;
 using Grpc.Core;
@@ -120,15 +119,6 @@ public static class Login
             "text/html; charset=utf-8"
         );
     }
-
-    /// <summary>
-    /// Returns whether the host name in a request is safe. An attacker's website could let its own name point to this machine. The browser would then
-    /// allow the website to read the board (DNS rebinding). IP addresses and names with a TLS certificate are safe from this.
-    /// </summary>
-    internal static bool IsTrustedHost(HttpRequest request) =>
-        request.IsHttps
-        || request.Host.Host == "localhost"
-        || IPAddress.TryParse(request.Host.Host.Trim('[', ']'), out _);
 
     /// <summary>
     /// Returns whether a request comes from a page of this board or from a program, and not from another website. Browsers name the site that a form

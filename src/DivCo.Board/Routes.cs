@@ -19,16 +19,21 @@ public static class Routes
     /// <param name="api">Returns an API client with the permissions of the user who makes the request.</param>
     /// <param name="sessions">Browser sessions, shared by all gateways of a cluster.</param>
     /// <param name="folder">The results folder to show. Empty to show a cluster.</param>
+    /// <param name="allowedHosts">See <see cref="AllowedHosts.Names"/>.</param>
     public static void MapBoard(
         this IEndpointRouteBuilder routes,
         Func<HttpContext, CallInvoker> api,
         Sessions sessions,
-        string folder = ""
+        string folder = "",
+        string? allowedHosts = null
     )
     {
         routes.MapGet("files/{hash}/{name}", PageFiles.Send);
 
-        var board = routes.MapGroup("").WithMetadata(api, sessions, new ShownFolder(folder)).AddEndpointFilter(Guard);
+        var board = routes
+            .MapGroup("")
+            .WithMetadata(api, sessions, new ShownFolder(folder), new AllowedHosts(allowedHosts))
+            .AddEndpointFilter(Guard);
         board.MapLogin();
         board.MapGet("", async (HttpContext call, Api cluster) =>
             await Html.Page<SweepsPage>(call, new { Sweeps = await cluster.ListSweeps(), Now })
@@ -112,10 +117,10 @@ public static class Routes
         call.Response.Headers.XContentTypeOptions = "nosniff";
         call.Response.Headers["Referrer-Policy"] = "same-origin";
         call.Response.Headers["Cross-Origin-Resource-Policy"] = "same-origin";
-        if (!Login.IsTrustedHost(call.Request))
+        if (!call.GetEndpoint()!.Metadata.GetRequiredMetadata<AllowedHosts>().Allows(call.Request))
         {
             return Results.Text(
-                $"can't use the host name '{call.Request.Host.Host}' without https, because it may belong to an attacker's website; open the board with its IP address, with localhost, or over https",
+                $"can't use the host name '{call.Request.Host.Host}' without https, because it may belong to an attacker's website; open the board with its IP address, with localhost, or over https; if you trust the name, start divco with --allowed-hosts and this name",
                 statusCode: StatusCodes.Status400BadRequest
             );
         }

@@ -38,6 +38,8 @@ internal static class CommandTree
                 Arguments.Id,
                 Arguments.Fresh,
                 Arguments.Inexact,
+                Arguments.Port,
+                Arguments.AllowedHosts,
                 Arguments.ServerPath,
             }.WithAction(invoke, RunCommand.RunAsync),
             new ServerCommand("serve", "Start a server, which trains trials on its devices and serves the API.")
@@ -52,6 +54,8 @@ internal static class CommandTree
             )
             {
                 Arguments.Results,
+                Arguments.Port,
+                Arguments.AllowedHosts,
             }.WithAction(invoke, BoardCommand.RunAsync),
             new Command("submit", "Submit a sweep to a cluster.")
             {

@@ -5,15 +5,23 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Training.Torch;
 
+var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
+
 // Commands that compute need variables that only take effect at a start. Look at the words instead of parsing them twice: a needless restart does no
 // harm.
 string[] computing = ["run", "serve", "verify", "validate", "plan", "generate", "evaluate", "export", "--here"];
 if (args.Intersect(computing).Any())
 {
+    if (ProcessSetup.CheckOpenFiles() is { } error)
+    {
+        terminal.WriteError(error);
+        return (int)ExitCode.Usage;
+    }
+
     RestartIfNeeded();
 }
 
-var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
+ProcessSetup.BypassProxyLocally();
 var parsed = CommandTree.Parse(CommandTree.Build(new Invocation(terminal)), args);
 if (parsed.GetResult(ServeCommand.NoRestart) is { Implicit: false })
 {

@@ -35,6 +35,10 @@ public sealed class AccessTests : IAsyncLifetime
 
     [Theory]
     [InlineData("evil.example", HttpStatusCode.BadRequest)]
+    [InlineData("node7.evil.example", HttpStatusCode.BadRequest)]
+    [InlineData("evilnotebooks.example", HttpStatusCode.BadRequest)]
+    [InlineData("NODE7:7400", HttpStatusCode.Unauthorized)]
+    [InlineData("anna.notebooks.example", HttpStatusCode.Unauthorized)]
     [InlineData("localhost:7400", HttpStatusCode.Unauthorized)]
     [InlineData("[::1]:7400", HttpStatusCode.Unauthorized)]
     public async Task An_unexpected_host_name_is_refused(string host, HttpStatusCode expected)

@@ -67,7 +67,8 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
         board.MapBoard(
             call => Login.AsUser(call, calls),
             sessions ?? new(new TicketsInMemory(TimeProvider.System)),
-            folder
+            folder,
+            allowedHosts: "node7,*.notebooks.example"
         );
         await board.StartAsync();
         return board;

@@ -37,6 +37,9 @@ public sealed class CommandLineErrorsTests : IDisposable
     [InlineData("--results a run x.yaml", "--results", "divco run ... --results")]
     [InlineData("samples list x/0 --frobnicate", "divco samples list", "--frobnicate", "--results")]
     [InlineData("stop x --results r", "divco stop", "--results")] // 14 other commands have this option, which are too many to list
+    [InlineData("serve --port 80", "divco serve", "--port", "--api-port")]
+    [InlineData("board --allowed-hosts *", "--allowed-hosts *")]
+    [InlineData("run x.yaml --allowed-hosts http://node7:80", "--allowed-hosts http://node7:80")]
     [InlineData("run x.yaml y.yaml", "'y.yaml'", "divco run <file>")]
     [InlineData("run", "<file> is missing; usage: divco run <file>")]
     [InlineData("run x.yaml --devices", "--devices", "--devices <devices>")]

@@ -185,6 +185,7 @@ public sealed class OptionLimitTests : IDisposable
             "extend --priority" => Field("resources.priority"),
             "add --steps" => Field("trial.steps"),
             "add --seeds" => Call(1000, AddSeeds),
+            "run --port" or "board --port" => Call(65_535, port => Assert.Equal(System.Net.IPEndPoint.MaxPort, port)),
             "plan --devices" => Call(1_000_000, Plan),
             "run --processes" => Call(64, processes =>
                 Assert.Equal(256, DeviceAssignment.Assign(DeviceChoice.Cpu(256), 256, processes).Sum(one => one.Count))

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
 using DivCo.Cli.Tests.Spec;
 using SkiaSharp;
 
@@ -68,6 +70,36 @@ public sealed class ProgramTests : IDisposable
         Assert.Equal(2, run.Code);
         Assert.Contains("fashion-mnist", run.Error, StringComparison.Ordinal);
         Assert.False(Directory.Exists(Path.Combine(_folder, "results")));
+    }
+
+    [Theory]
+    [InlineData("-n", 2)]
+    [InlineData("-Sn", 0)]
+    public async Task A_low_limit_on_open_files_is_raised_or_reported(string limit, int code)
+    {
+        var script = Path.Combine(_folder, "divco");
+        File.WriteAllText(script, $"#!/bin/sh\nulimit {limit} 256\nexec '{AppContext.BaseDirectory}/divco' \"$@\"\n");
+        File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        var serve = await RunAsync(_folder, [], "serve", "--help");
+        Assert.Equal((code, code != 0), (serve.Code, serve.Error.Contains("256", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Requests_to_this_machine_go_around_a_proxy()
+    {
+        using var collector = new TcpListener(IPAddress.Loopback, 0);
+        collector.Start();
+        Dictionary<string, string> variables = new()
+        {
+            ["OTEL_EXPORTER_OTLP_ENDPOINT"] = $"http://{collector.LocalEndpoint}",
+            ["OTEL_EXPORTER_OTLP_PROTOCOL"] = "http/protobuf",
+            ["OTEL_EXPORTER_OTLP_TIMEOUT"] = "5000",
+            ["http_proxy"] = "http://127.0.0.1:9",
+            ["no_proxy"] = "example.org",
+        };
+        await RunAsync(AppContext.BaseDirectory, variables, "completion", "bash");
+        Assert.True(collector.Pending());
     }
 
     /// <summary>The checkpoint doesn't exist, so only the test in the child process can have found the fault.</summary>

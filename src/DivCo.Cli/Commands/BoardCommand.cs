@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DivCo.Board;
 using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using Grpc.Core;
 using Microsoft.Win32.SafeHandles;
@@ -21,10 +22,12 @@ internal static class BoardCommand
             terminal.WriteInfo(
                 $"showing the results in {Display.FormatPath(folder)}, without a server; press Ctrl-C to quit"
             );
-            return await ShowAsync(connection.Calls, folder, terminal, cancel);
+            return await ShowAsync(connection.Calls, folder, arguments, terminal, cancel);
         }
 
-        if (connection.Address.IsLoopback)
+        var hasOwnAddress =
+            arguments.GetValue(Arguments.Port) > 0 || arguments.GetValue(Arguments.AllowedHosts) is not null;
+        if (connection.Address.IsLoopback && !hasOwnAddress)
         {
             // Check that the server answers and allows access. If not, this call fails with a clear message.
             await connection.Cluster.ListDevicesAsync(new(), ClusterConnection.WithDeadline(cancel));
@@ -43,12 +46,13 @@ internal static class BoardCommand
             return ExitCode.Ok;
         }
 
-        return await ShowAsync(connection.Calls, "", terminal, cancel);
+        return await ShowAsync(connection.Calls, "", arguments, terminal, cancel);
     }
 
     private static async Task<ExitCode> ShowAsync(
         CallInvoker api,
         string folder,
+        ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel
     )
@@ -61,7 +65,8 @@ internal static class BoardCommand
             );
         }
 
-        await LocalBoard.RunAsync(api, folder, terminal.WriteInfo, cancel);
+        var (port, hosts) = (arguments.GetValue(Arguments.Port) ?? 0, arguments.GetValue(Arguments.AllowedHosts));
+        await LocalBoard.RunAsync(api, folder, port, hosts, terminal.WriteInfo, cancel);
         return ExitCode.Ok;
     }
 

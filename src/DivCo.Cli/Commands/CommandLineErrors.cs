@@ -22,6 +22,8 @@ internal static class CommandLineErrors
         ["--save-dir"] = "--results",
         ["--logdir"] = "--results",
         ["--nproc"] = "--processes",
+        ["--port"] = "--api-port",
+        ["--api-port"] = "--port",
         ["--resume"] = "--id",
         ["--continue"] = "--id",
     };

@@ -65,6 +65,12 @@ internal static class RunCommand
                     folder.Log($"silo-{i}"),
                     folder.ReadyFile($"silo-{i}")
                 )
+                {
+                    ApiPort = i == 0 ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
+                    ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts
+                        ? ["--allowed-hosts", hosts]
+                        : [],
+                }
         );
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";

@@ -18,6 +18,9 @@ internal sealed record LocalServerOptions(
     string ReadyFile
 )
 {
+    /// <summary>Port of the API and the pages. 0 for any free port.</summary>
+    public int ApiPort { get; init; }
+
     /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
     public int? StopAfterStep { get; init; }
 
@@ -84,7 +87,7 @@ internal sealed class ServerProcess : IDisposable
             "--devices",
             options.Devices,
             "--api-port",
-            "0",
+            $"{options.ApiPort}",
             "--exchange-port",
             "0",
             "--silo-port",

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Numerics;
+using System.Text.RegularExpressions;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 
@@ -149,6 +150,30 @@ internal static class Arguments
     {
         Description =
             "Show this machine instead of a cluster: its GPUs, driver and libtorch, and anything that prevents training on its GPUs",
+    };
+
+    public static readonly Option<int?> Port = Number(
+        "--port",
+        "Port of the pages in the browser, for example for an SSH tunnel (default: any free one)",
+        "port",
+        0,
+        (int)ushort.MaxValue
+    );
+
+    public static readonly Option<string?> AllowedHosts = new("--allowed-hosts")
+    {
+        Description = Board.AllowedHosts.Help,
+        HelpName = "names",
+        Validators =
+        {
+            result =>
+            {
+                if (result.Tokens is [{ Value: var names }] && !Regex.IsMatch(names, Board.AllowedHosts.Pattern))
+                {
+                    result.AddError($"--allowed-hosts {names}: {Board.AllowedHosts.Rule}");
+                }
+            },
+        },
     };
 
     public const string UsualResults = "results";

@@ -46,6 +46,9 @@ internal sealed record ServerOptions
 
     public required IPAddress AdminListen { get; init; }
 
+    /// <inheritdoc cref="Board.AllowedHosts.Names"/>
+    public string? AllowedHosts { get; init; }
+
     public required int ApiPort { get; init; }
 
     public required int ExchangePort { get; init; }

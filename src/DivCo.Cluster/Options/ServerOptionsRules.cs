@@ -44,6 +44,7 @@ internal static class ServerOptionsRules
             Listen = addresses.Listen,
             Advertise = addresses.Advertise,
             AdminListen = addresses.AdminListen,
+            AllowedHosts = settings.AllowedHosts,
             ApiPort = ports[nameof(settings.ApiPort)],
             ExchangePort = ports[nameof(settings.ExchangePort)],
             AdminPort = ports[nameof(settings.AdminPort)],

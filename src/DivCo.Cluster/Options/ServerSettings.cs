@@ -89,7 +89,16 @@ internal sealed class ServerSettings
     [Description("IP address of the admin port (health and metrics), which uses plain HTTP")]
     public string AdminListen { get; init; } = "127.0.0.1";
 
-    [Description("gRPC API port; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]
+    [
+        Description(Board.AllowedHosts.Help),
+        RegularExpression(Board.AllowedHosts.Pattern, ErrorMessage = Board.AllowedHosts.Rule)
+    ]
+    public string? AllowedHosts { get; init; }
+
+    [
+        Description("Port of the gRPC API and the pages; 0: any free one"),
+        Range(0, ushort.MaxValue, ErrorMessage = PortRange)
+    ]
     public int ApiPort { get; init; } = 7400;
 
     [Description("Gradient exchange port; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]

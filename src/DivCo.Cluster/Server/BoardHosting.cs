@@ -49,7 +49,11 @@ internal static class BoardHosting
                 call.Connection.LocalPort == options.ApiPort
                 && call.Request.ContentType?.StartsWith("application/grpc", StringComparison.Ordinal) != true,
             branch =>
-                branch.UseRouting().UseEndpoints(pages => pages.MapBoard(call => Login.AsUser(call, api), sessions))
+                branch
+                    .UseRouting()
+                    .UseEndpoints(pages =>
+                        pages.MapBoard(call => Login.AsUser(call, api), sessions, allowedHosts: options.AllowedHosts)
+                    )
         );
     }
 

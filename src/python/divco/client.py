@@ -117,6 +117,8 @@ class Client:
         address = urllib.parse.urlsplit(server if "://" in server else f"{'https' if ca else 'http'}://{server}")
         self._is_local = address.hostname in ("localhost", "127.0.0.1", "::1")
         options = [("grpc.max_receive_message_length", 512 << 20)]
+        if self._is_local:
+            options.append(("grpc.enable_http_proxy", 0))  # a proxy can't reach this machine's loopback, and must not see the token
         if address.scheme == "https":
             credentials = grpc.ssl_channel_credentials(pathlib.Path(ca).read_bytes() if ca else None)
             if token:

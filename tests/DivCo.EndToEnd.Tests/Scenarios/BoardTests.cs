@@ -61,6 +61,37 @@ public sealed class BoardTests
         await board.WaitForExit();
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Run_and_board_take_a_port_and_host_names()
+    {
+        await using var scenario = new Scenario();
+        using var probe = new TcpListener(IPAddress.Loopback, 0);
+        probe.Start();
+        var port = ((IPEndPoint)probe.LocalEndpoint).Port;
+        probe.Stop();
+        string[] page = ["--results", scenario.Results, "--port", $"{port}", "--allowed-hosts", "hub.example"];
+        var spec = scenario.Write("sweep.yaml", Specs.Tiny());
+        var run = scenario.Divco(["run", spec, "--devices", "cpu:2", .. page]);
+        await CheckPage(run, $"http://127.0.0.1:{port}/sweeps/");
+        await CheckPage(scenario.Divco(["board", .. page]), $"http://127.0.0.1:{port}/login");
+
+        async Task CheckPage(DivcoProcess command, string address)
+        {
+            await command.WaitForLine(address, Deadline.Training);
+            Assert.Equal(HttpStatusCode.Unauthorized, await Open("hub.example"));
+            Assert.Equal(HttpStatusCode.BadRequest, await Open("evil.example"));
+            command.Send(Signal.Terminate);
+            await command.WaitForExit(Deadline.Training);
+        }
+
+        async Task<HttpStatusCode> Open(string host)
+        {
+            using var browser = new HttpClient { DefaultRequestHeaders = { Host = host } };
+            return (await browser.GetAsync(new Uri($"http://127.0.0.1:{port}"), Cancellation)).StatusCode;
+        }
+    }
+
     /// <summary>Needs an idle machine. On a busy one, every server takes longer to exit, with or without open pages.</summary>
     [Fact(Explicit = true)]
     public async Task A_server_with_open_pages_ends_within_three_seconds()

@@ -52,6 +52,27 @@ public sealed class PythonClientTests
         Assert.Contains("UNAUTHENTICATED", stranger.Errors.Text, StringComparison.Ordinal);
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task It_reaches_a_local_server_without_the_proxy()
+    {
+        await using var scenario = new Scenario();
+        var wheel = await Build(scenario);
+        var server = await scenario.Server("only");
+        var client = scenario.Start(
+            "client",
+            Python,
+            ["-c", "import divco; divco.Client().sweep('absent')"],
+            null,
+            new("PYTHONPATH", wheel),
+            new("DIVCO_SERVER", $"{server.Address}"),
+            new("http_proxy", "http://127.0.0.1:9"),
+            new("no_proxy", "example.org")
+        );
+        await client.WaitForExit();
+        Assert.Contains("NOT_FOUND", client.Errors.Text, StringComparison.Ordinal);
+    }
+
     /// <summary>After a server has exited, any user can listen on its port.</summary>
     [Fact]
     public async Task It_sends_no_token_to_a_stranger_who_holds_the_port()
