@@ -5,13 +5,9 @@ namespace DivCo.Protocol;
 /// <param name="Description">The error, the allowed values and the fix, on one line.</param>
 public sealed record Violation(string Field, string Description)
 {
-    /// <summary>Shortens a user's text, and replaces control characters, so that a message stays on one readable line.</summary>
+    /// <summary>Shortens a user's text, and names its hidden characters, so that a message stays on one readable line.</summary>
     public static string Shorten(string text) =>
-        new([
-            .. (text.Length <= 80 ? text : text[..77] + "...").Select(character =>
-                char.IsControl(character) ? '?' : character
-            ),
-        ]);
+        HiddenCharacters.Reveal(text.Length <= 80 ? text : text[..77] + "...").Replace('\n', '?').Replace('\t', '?');
 
     public override string ToString() => $"{Field}: {Description}";
 }

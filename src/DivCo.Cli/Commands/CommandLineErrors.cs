@@ -68,7 +68,7 @@ internal static class CommandLineErrors
     }
 
     private static bool IsOption(string word) =>
-        word.Length > 1 && word[0] == '-' && !double.TryParse(word, out _) && word != "--";
+        word.Length > 1 && HiddenCharacters.StartsWithDash(word) && !double.TryParse(word, out _) && word != "--";
 
     private static string ExplainOption(string word, ParseResult parsed)
     {
@@ -82,7 +82,10 @@ internal static class CommandLineErrors
         }
 
         var start = $"{place} has no option {name}";
-        var nearest = _meant.TryGetValue(name, out var meant) && own.Contains(meant) ? meant : FindNearest(name, own);
+        var nearest =
+            _meant.TryGetValue(name, out var meant) && own.Contains(meant)
+                ? meant
+                : NearestKey.Find(name, own.Where(option => option.StartsWith("--", StringComparison.Ordinal)));
         if (nearest is not null)
         {
             return $"{start}; did you mean {nearest}?";
@@ -176,15 +179,6 @@ internal static class CommandLineErrors
         return option is not null
             ? $"{option.Option.Name} needs a value: {option.Option.Name} <{option.Option.HelpName ?? "value"}>"
             : $"{string.Join(' ', command.Command.Arguments.Where(one => one.Arity.MinimumNumberOfValues > 0).Select(Show))} is missing; usage: {string.Join(' ', [NameOf(command), .. command.Command.Arguments.Select(Show)])}";
-    }
-
-    private static string? FindNearest(string name, IEnumerable<string> own)
-    {
-        var words = own.Where(option => option.StartsWith("--", StringComparison.Ordinal))
-            .Select(option => option[2..]);
-        return name.TrimStart('-') is { Length: > 2 } plain && NearestKey.Find(plain, words) is { } nearest
-            ? $"--{nearest}"
-            : null;
     }
 
     private static IEnumerable<string> Names(Command command) =>

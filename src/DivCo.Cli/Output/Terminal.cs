@@ -71,6 +71,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     /// <summary>Writes an error line without adding the prefix "divco: ", for example because it starts with the name of a file.</summary>
     public void RelayError(string line)
     {
+        line = HiddenCharacters.Reveal(line);
         _errors.Add(line.StartsWith(Prefix, StringComparison.Ordinal) ? line[Prefix.Length..] : line);
         WriteRemark(line);
     }

@@ -307,9 +307,7 @@ internal sealed record SweepFile(
                     .Select(file => System.IO.Path.GetFileName(file)),
             ]
             : [];
-        return NearestKey.Find(System.IO.Path.GetFileName(path), here) is { } nearest
-            ? $"; did you mean {nearest}?"
-            : "";
+        return NearestKey.Suggest(System.IO.Path.GetFileName(path), here);
     }
 
     private static SweepFile Unreadable(string path, string reason) =>

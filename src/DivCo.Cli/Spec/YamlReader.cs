@@ -38,6 +38,7 @@ internal sealed class YamlReader
                 YamlIndentation.FindMistake(text, PlaceOf(broken.Start))
                     ?? new(PlaceOf(broken.Start), "", $"not valid YAML: {Violation.Shorten(broken.Message)}")
             );
+            findings.AddRange(FindHiddenCharacters(text, PlaceOf(broken.Start)));
             return null;
         }
         catch (RefusedException refused)
@@ -46,6 +47,18 @@ internal sealed class YamlReader
             return null;
         }
     }
+
+    /// <summary>Finds the characters that may have stopped the parser, whose messages don't quote the text.</summary>
+    private static IEnumerable<Finding> FindHiddenCharacters(string text, Place stopped) =>
+        from line in text.Split('\n').Index().Skip(stopped.Line - 3).Take(4)
+        let code = line.Item.Split('#')[0].TrimEnd('\r')
+        let column = HiddenCharacters.Find(code)
+        where column is not null
+        select new Finding(
+            new(line.Index + 1, column.Value + 1),
+            "",
+            $"YAML doesn't read {HiddenCharacters.Reveal($"{code[column.Value]}")} as what it looks like; type this line again"
+        );
 
     private YamlTree? ReadDocument()
     {

@@ -125,10 +125,8 @@ internal sealed class ServerConfiguration
             {
                 if (Setting.All.All(setting => setting.Key != entry.Key))
                 {
-                    var near = NearestKey.Find(entry.Key, [.. Setting.All.Select(setting => setting.Key)]);
-                    _errors.Add(
-                        $"{_file}: {entry.Key} is not a setting{(near is null ? "" : $"; did you mean {near}?")}"
-                    );
+                    var hint = NearestKey.Suggest(entry.Key, Setting.All.Select(setting => setting.Key));
+                    _errors.Add($"{_file}: {entry.Key} is not a setting{hint}");
                 }
                 else if (entry.Value is null)
                 {

@@ -77,7 +77,7 @@ public sealed record EvaluationSettings
         if (Metrics.Except(EvaluationMetrics.All).FirstOrDefault() is { } unknown)
         {
             throw new EvaluationException(
-                $"metrics contains \"{unknown}\"; allowed: {string.Join(", ", EvaluationMetrics.All)}"
+                $"metrics contains \"{unknown}\"; allowed: {string.Join(", ", EvaluationMetrics.All)}{NearestKey.Suggest(unknown, EvaluationMetrics.All)}"
             );
         }
     }

@@ -124,7 +124,8 @@ internal static class TrialRules
             return $"{Show(value)} is not {ParameterPath.TypeName(field)}; must be {rule.Allowed}";
         }
 
-        return rule.Allows(value) ? null : $"{Show(value)} is not allowed; must be {rule.Allowed}";
+        var hint = rule is FieldRule.Names names ? NearestKey.Suggest(value.StringValue, names.Members) : "";
+        return rule.Allows(value) ? null : $"{Show(value)} is not allowed; must be {rule.Allowed}{hint}";
     }
 
     internal static string Show(Value value) =>

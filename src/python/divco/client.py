@@ -7,6 +7,7 @@ import re
 import sys
 import time
 import typing
+import unicodedata
 import urllib.parse
 
 import grpc
@@ -42,6 +43,13 @@ def _time(stamp):
 
 def _plain(value):
     return getattr(value, value.WhichOneof("kind"))
+
+
+def _reveal(character):
+    """Returns the number and name of a character that is invisible, or looks like a space, a hyphen or a quote. Returns other characters as they are."""
+    if character.isascii() or (unicodedata.category(character) not in ("Cf", "Zs", "Pd", "Pi", "Pf") and character != "\u2212"):
+        return character
+    return f"<U+{ord(character):04X} {unicodedata.name(character, '').lower()}>"
 
 
 def _key(port):
@@ -133,7 +141,10 @@ class Client:
 
     def submit(self, spec, id=""):
         """Submits a sweep file, or a dictionary with the same content. If the id and the spec are those of an earlier sweep, returns that sweep."""
-        message = json_format.ParseDict(_read(spec, self._is_local), sweep_pb2.SweepSpec())
+        try:
+            message = json_format.ParseDict(_read(spec, self._is_local), sweep_pb2.SweepSpec())
+        except json_format.ParseError as error:
+            raise json_format.ParseError("".join(map(_reveal, str(error)))) from None
         return Sweep(self, self._sweeps.Submit(sweeps.SubmitRequest(spec=message, id=id), timeout=SUBMIT_TIMEOUT).id)
 
     def sweep(self, id):
