@@ -14,7 +14,7 @@ spec:
     dataset:
       name: image-folder
       path: pairs              # relative to this file, or absolute
-    model: {image_size: 32, width: 16}   # 64, 128 or 256 with a GPU
+    model: {image_size: 32, width: 16}   # up to 1024, or [height, width], with a GPU
     optimizer: {lr: 5e-4}
     batch_size: 8
     negatives: 4

@@ -15,7 +15,7 @@ spec:
     dataset:
       name: image-folder
       path: seasons            # relative to this file, or absolute
-    model: {image_size: 32, width: 8}    # 64, 128 or 256, and width 32 or 64, with a GPU
+    model: {image_size: 32, width: 8}    # up to 1024, or [height, width], and width 32 or 64, with a GPU
     optimizer: {lr: 5e-4}
     batch_size: 4
     negatives: 4

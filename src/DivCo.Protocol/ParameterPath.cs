@@ -52,6 +52,7 @@ public static class ParameterPath
                 when IsWhole(value.NumberValue, int.MinValue, int.MaxValue) => (int)value.NumberValue,
             (FieldType.UInt64, Value.KindOneofCase.NumberValue) when IsWhole(value.NumberValue, 0, MaxExactInteger) =>
                 (ulong)value.NumberValue,
+            (FieldType.Message, _) => value,
             _ => null,
         };
 
@@ -104,6 +105,10 @@ public sealed class MessagePaths
 
     public IReadOnlyCollection<string> All => _chains.Keys;
 
+    /// <summary>Returns true for a group of fields. A <see cref="Value"/> is a message too, but holds one value, such as a number or a pair.</summary>
+    public static bool IsGroup(FieldDescriptor field) =>
+        field.FieldType == FieldType.Message && field.MessageType != Value.Descriptor;
+
     public FieldDescriptor? Find(string path) => _chains.TryGetValue(path, out var chain) ? chain[^1] : null;
 
     public object? Get(IMessage root, string path) =>
@@ -154,7 +159,7 @@ public sealed class MessagePaths
         foreach (var field in message.Fields.InDeclarationOrder().Where(field => !field.IsRepeated))
         {
             FieldDescriptor[] chain = [.. above, field];
-            if (field.FieldType == FieldType.Message)
+            if (IsGroup(field))
             {
                 Collect(field.MessageType, chain);
             }

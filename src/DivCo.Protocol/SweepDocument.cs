@@ -5,7 +5,6 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
-using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol;
@@ -94,7 +93,7 @@ public static partial class SweepDocument
                     }
 
                     break;
-                case IList list when field.FieldType == FieldType.Message && field.MessageType != Value.Descriptor:
+                case IList list when MessagePaths.IsGroup(field):
                     foreach (IMessage item in list)
                     {
                         yaml.Append('\n').Append(' ', indent + 2).Append('-');
@@ -105,7 +104,7 @@ public static partial class SweepDocument
                 case IList list:
                     yaml.Append(" [").AppendJoin(", ", list.Cast<Value>().Select(Scalar)).Append(']');
                     break;
-                case IMessage child:
+                case IMessage child and not Value:
                     Append(yaml, child, indent + 2);
                     break;
                 default:
@@ -128,6 +127,7 @@ public static partial class SweepDocument
             Value { KindCase: Value.KindOneofCase.StringValue } text => Text(text.StringValue),
             Value { KindCase: Value.KindOneofCase.NumberValue } number => Scalar(number.NumberValue),
             Value { KindCase: Value.KindOneofCase.BoolValue } truth => Scalar(truth.BoolValue),
+            Value { ListValue: { } list } => $"[{string.Join(", ", list.Values.Select(Scalar))}]",
             Value => "null",
             string text => Text(text),
             bool truth => truth ? "true" : "false",

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol;
 
@@ -40,6 +41,8 @@ public static class TrialHash
             bool truth => truth ? "true" : "false",
             double number => (number + 0.0).ToString("R", CultureInfo.InvariantCulture), // + 0.0 turns -0 into 0
             string text => JsonSerializer.Serialize(text, JsonText),
+            Value { ListValue: { } list } => $"[{string.Join(',', list.Values.Select(Canonical))}]",
+            Value any => Canonical(any.HasNumberValue ? any.NumberValue : any.StringValue),
             _ => ((IFormattable)value).ToString(null, CultureInfo.InvariantCulture),
         };
 }

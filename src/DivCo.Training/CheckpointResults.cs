@@ -131,7 +131,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
             [StepMetrics.SampleVariance] = SampleVariance.Minimum(images, rows, FixedSamples.PerCondition),
         };
-        var png = EncodePicture(images);
+        var png = SamplePicture.EncodePng(_task, run.Replica.Dataset, images, GetRowNames());
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
@@ -164,13 +164,6 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     private string PicturePath(WrittenCheckpoint checkpoint) =>
         Path.Combine(run.SamplesFolder, $"step-{checkpoint.Manifest.Step:D6}.png");
-
-    private byte[] EncodePicture(float[] images)
-    {
-        var model = run.Replica.Config.Model;
-        var (rows, columns, values) = SamplePicture.Arrange(_task, images);
-        return SampleGrid.EncodePng(values, rows, columns, model.Channels, model.ImageSize, GetRowNames());
-    }
 
     /// <summary>Returns the class names of the picture's rows. Null if the conditions are images.</summary>
     private IEnumerable<string>? GetRowNames() =>

@@ -36,11 +36,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
         // For each pixel, the built-in generators keep more values than this for the backward pass.
         var hidden = config.Task == Rules.Tasks.ClassConditional ? model.Width / 2 : model.Width * 2;
-        var values =
-            (long)images
-            * model.ImageSize
-            * model.ImageSize
-            * (model.Channels + (model.Generator is null ? hidden : 0));
+        var values = (long)images * model.ImageSize.Pixels * (model.Channels + (model.Generator is null ? hidden : 0));
         var activations = values * (config.Precision == Precision.Bf16 ? 2 : sizeof(float));
         return new(
             ((3 * weights.Sum()) + averaged) * sizeof(float),
@@ -73,7 +69,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
             throw new TrainingConfigException(
                 $"trial: needs at least {Format(needed)} of memory, but {owner} has {Format(available)}. "
                     + $"Each worker needs {Format(StateBytes)} for the weights and the optimizer, and at least {Format(StepBytes)} for a step; a checkpoint copies the former once. "
-                    + "Use smaller networks (trial.model.width), or fewer images at a time (lower trial.batch_size, or raise trial.shards)."
+                    + "Use smaller networks (trial.model.width), smaller images (trial.model.image_size), or fewer images at a time (lower trial.batch_size, or raise trial.shards)."
             );
         }
     }
@@ -83,7 +79,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
     private static string Format(long bytes) => FormattableString.Invariant($"{bytes / (double)(1 << 30):0.0#} GiB");
 
-    /// <summary>Returns the number of weights of each trained network, the generator first. Assumes one class, and inputs with one channel.</summary>
+    /// <summary>Returns the number of weights of each trained network, the generator first. Assumes one class.</summary>
     private static long[] CountWeights(TrainingConfig config)
     {
         var model = config.Model;
@@ -105,7 +101,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         TensorLayout[] Paired()
         {
             var (generator, discriminator) = (
-                new UNet(model, 1).Parameters,
+                new UNet(model).Parameters,
                 new PatchDiscriminator(model, "", model.Channels).Parameters
             );
             return config.Paired!.Architecture == PairedArchitecture.Pix2Pix
@@ -127,7 +123,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
                 [
                     .. always,
                     new AttributeEncoder(model).Parameters,
-                    new ContentDiscriminator(content.Channels, content.Side).Parameters,
+                    new ContentDiscriminator(content.Channels, content.Size.Shorter).Parameters,
                 ]
                 : always;
         }

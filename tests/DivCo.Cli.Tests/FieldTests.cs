@@ -128,7 +128,10 @@ public sealed class FieldTests
     )]
     [InlineData("  limits: {max_trials: 12,", "  limits: {max_trials: 0,")]
     [InlineData("    model: {width: 32}", "    model: {width: 32.5}")]
-    [InlineData("    model: {width: 32}", "    model: {image_size: 48}")]
+    [InlineData("    model: {width: 32}", "    model: {image_size: 1025}")]
+    [InlineData("    model: {width: 32}", "    model: {image_size: [32, 1025]}")]
+    [InlineData("    model: {width: 32}", "    model: {image_size: [3, 32, 32]}")]
+    [InlineData("    model: {width: 32}", "    model: {image_size: 640x360}")]
     [InlineData("    feature_norm: false", "    feature_norm: 1")]
     [InlineData("    optimizer: {lr: 1e-3}", "    optimizer: {lr: 0}")]
     public async Task The_schema_refuses_what_the_rules_refuse(string line, string bad)

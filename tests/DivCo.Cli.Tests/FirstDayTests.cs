@@ -103,8 +103,11 @@ public sealed class FirstDayTests : IDisposable
         var call = await Divco.RunAsync("init", pack, "--file", file);
         Assert.Equal((0, ""), (call.Code, call.Error));
         var spec = SweepFile.Read(file).Spec;
-        Assert.Equal(("scans", pack, 72), (spec.Name, spec.Trial.Dataset.Path, spec.Trial.Dataset.LoadSize));
-        Assert.Equal((64, 1), (spec.Trial.Model.ImageSize, spec.Trial.Model.Channels));
+        Assert.Equal(
+            ("scans", pack, 72),
+            (spec.Name, spec.Trial.Dataset.Path, (int)spec.Trial.Dataset.LoadSize.NumberValue)
+        );
+        Assert.Equal((64, 1), ((int)spec.Trial.Model.ImageSize.NumberValue, spec.Trial.Model.Channels));
     }
 
     [Theory]

@@ -1,6 +1,7 @@
 using DivCo.Cli.Commands;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data.Folders;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;
 
@@ -95,6 +96,6 @@ public sealed class FolderReportTextTests
         {
             Task = task,
             Dataset = new DatasetSpec { Name = "image-folder", Path = "photos" },
-            Model = new ModelSpec { ImageSize = 32, Channels = 3 },
+            Model = new ModelSpec { ImageSize = Value.ForNumber(32), Channels = 3 },
         };
 }

@@ -6,6 +6,7 @@ using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Export;
+using Google.Protobuf.WellKnownTypes;
 using SkiaSharp;
 
 namespace DivCo.Cli.Tests;
@@ -63,7 +64,7 @@ public sealed class GenerateTests : IDisposable
         var model = new ModelSpec
         {
             Width = 1,
-            ImageSize = size,
+            ImageSize = Value.ForNumber(size),
             Channels = channels,
         };
         var checkpoint = new UntrainedCheckpoint { Model = model }.Write(At("model"));

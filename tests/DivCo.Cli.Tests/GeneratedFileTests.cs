@@ -15,6 +15,7 @@ public sealed class GeneratedFileTests
         [typeof(int)] = "int32",
         [typeof(ulong)] = "uint64",
         [typeof(double)] = "double",
+        [typeof(Google.Protobuf.WellKnownTypes.Value)] = "google.protobuf.Value",
     };
 
     [Fact]
@@ -49,6 +50,8 @@ public sealed class GeneratedFileTests
             syntax = "proto3";
 
             package divco.v1;
+
+            import "google/protobuf/struct.proto";
 
             option csharp_namespace = "DivCo.Protocol.V1";
 

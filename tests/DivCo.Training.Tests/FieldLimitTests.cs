@@ -44,7 +44,12 @@ public sealed class FieldLimitTests
             TrainAndCountUpdates
         ),
         ["vectors"] = ("trial.model.latent_dim trial.model.feature_dim trial.contrast_every", "", Train),
-        ["images"] = ("trial.model.image_size trial.model.channels", "", Train),
+        ["images"] = ("trial.model.image_size", "dataset.name=image-folder dataset.path=images", TrainOnWaves),
+        ["channels"] = (
+            "trial.model.channels trial.model.input_channels",
+            "task=paired dataset.name=image-folder dataset.path=images",
+            TrainOnWaves
+        ),
         ["batch"] = ("trial.batch_size", "shards.data=1", Train),
         ["data shards"] = (
             "trial.shards.data resources.workers resources.elastic.min resources.elastic.max",
@@ -70,7 +75,7 @@ public sealed class FieldLimitTests
     /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>
     private static readonly string[] _belowSteps = ["trial.optimizer.decay_from", "early_terminate.min_steps"];
 
-    private static readonly string[] _expensive = ["images", "batch", "data shards", "negatives"];
+    private static readonly string[] _expensive = ["images", "channels", "batch", "data shards", "negatives"];
 
     public static TheoryData<string> CheapCases => [.. _cases.Keys.Except(_expensive)];
 
@@ -165,7 +170,7 @@ public sealed class FieldLimitTests
         SweepFields.All.Single(field => field.Path == path).Rule switch
         {
             FieldRule.Range range => range.BelowMax ? Math.BitDecrement(range.Max) : range.Max,
-            FieldRule.Numbers numbers => numbers.Members.Max(),
+            FieldRule.Size size => size.Max,
             _ => throw new InvalidOperationException($"{path} has no limit"),
         };
 
@@ -215,6 +220,13 @@ public sealed class FieldLimitTests
         Dataset data = config.Unpaired is null
             ? Modes.Create(config.Model.ImageSize, config.Model.Channels)
             : UnpairedTrials.Waves;
+        Train(config, data);
+    }
+
+    private static void TrainOnWaves(SweepSpec spec) => Train(Parse(spec), ShapedTrials.CreateImages(Parse(spec)));
+
+    private static void Train(TrainingConfig config, Dataset data)
+    {
         using var folder = new TrainingFolder { Data = data };
         Assert.Equal(1, folder.Run(config with { Steps = 1 }, workers: 1).Step);
         Assert.All(Assert.Single(folder.Written).Metrics, metric =>
@@ -238,7 +250,7 @@ public sealed class FieldLimitTests
         [
             () => new Training.Tasks.ClassConditional.Generator(model, 1000).Parameters,
             () => new Training.Tasks.ClassConditional.Discriminator(model, 1000).Parameters,
-            () => new UNet(model, 3).Parameters,
+            () => new UNet(model).Parameters,
             () => new ResNetEncoder(model).Parameters,
             () => new Training.Tasks.Unpaired.Generator(model).Parameters,
             () => new Training.Tasks.Unpaired.ContentEncoder(model).Parameters,
@@ -264,7 +276,7 @@ public sealed class FieldLimitTests
         var images = DatasetCatalog.Open(DatasetRequest.For(spec.Trial, Split.Train, null) with { Path = tree.Root });
         var image = new float[images.ImageLength];
         ((LabelledImages)images).CopyImage(1, image);
-        Assert.Equal(spec.Trial.Dataset.LoadSize, images.Preparation!.LoadSize);
+        Assert.Equal(spec.Trial.Dataset.LoadSize.NumberValue, images.Preparation!.LoadSize);
         Assert.All(image, value => Assert.InRange(value, -1, 1));
     }
 

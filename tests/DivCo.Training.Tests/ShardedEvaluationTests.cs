@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -255,7 +256,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
 
         public override int Channels => images.Channels;
 
-        public override int ImageSize => images.ImageSize;
+        public override ImageSize ImageSize => images.ImageSize;
 
         public override string Sha256 => $"{count} of {images.Sha256}";
 

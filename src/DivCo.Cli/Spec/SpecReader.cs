@@ -94,7 +94,7 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             ReadParameters((IDictionary<string, ParameterSpec>)field.Accessor.GetValue(message), value, path);
         }
-        else if (field.IsRepeated && field.FieldType == FieldType.Message && field.MessageType != Value.Descriptor)
+        else if (field.IsRepeated && MessagePaths.IsGroup(field))
         {
             ReadMessages((IList)field.Accessor.GetValue(message), field.MessageType, value, path);
         }
@@ -102,7 +102,7 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             ReadValues((IList)field.Accessor.GetValue(message), value, path);
         }
-        else if (field.FieldType == FieldType.Message)
+        else if (MessagePaths.IsGroup(field))
         {
             var child = field.MessageType.Parser.ParseFrom(ByteString.Empty);
             Read(child, value, path);

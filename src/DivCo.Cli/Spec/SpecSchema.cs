@@ -84,7 +84,7 @@ internal static class SpecSchema
                     ["type"] = "array",
                     ["items"] = BuildGroup(field.MessageType, below + "."),
                 },
-                { FieldType: FieldType.Message } => BuildGroup(field.MessageType, below + "."),
+                _ when MessagePaths.IsGroup(field) => BuildGroup(field.MessageType, below + "."),
                 _ => _fields.TryGetValue(below, out var row) ? BuildLeaf(row, field.FieldType) : new JsonObject(),
             };
         }
@@ -102,6 +102,7 @@ internal static class SpecSchema
         foreach (var path in ParameterPath.All)
         {
             var (row, type) = (_fields[$"trial.{path}"], ParameterPath.Find(path)!.FieldType);
+            type = row.Rule is FieldRule.Size ? FieldType.Int32 : type; // lists can't be searched
             var properties = new JsonObject();
             foreach (
                 var field in ParameterSpec
@@ -138,9 +139,10 @@ internal static class SpecSchema
         {
             ["type"] = type switch
             {
-                FieldType.String => "string",
+                FieldType.String => (JsonNode)"string",
                 FieldType.Bool => "boolean",
                 FieldType.Double => "number",
+                FieldType.Message => new JsonArray("number", "array"),
                 _ => "integer",
             },
         };
@@ -149,8 +151,14 @@ internal static class SpecSchema
             case FieldRule.Names names:
                 schema["enum"] = new JsonArray([.. names.Members.Select(name => JsonValue.Create(name))]);
                 break;
-            case FieldRule.Numbers numbers:
-                schema["enum"] = new JsonArray([.. numbers.Members.Select(number => JsonValue.Create(number))]);
+            case FieldRule.Size size:
+                (schema["minimum"], schema["maximum"]) = (1, size.Max);
+                if (type == FieldType.Message)
+                {
+                    (schema["minItems"], schema["maxItems"]) = (2, 2);
+                    schema["items"] = BuildValues(rule, FieldType.Int32);
+                }
+
                 break;
             case FieldRule.Text text:
                 schema["pattern"] = text.Pattern;

@@ -38,6 +38,7 @@ internal static partial class YamlValue
                     ? number
                     : (object?)null
             ),
+            FieldType.Message => ("a number or a list of numbers", ConvertListOrScalar(tree)),
             _ => throw new NotSupportedException($"{field.FullName}: not a scalar type of a sweep file"),
         };
         needs += Hint(field.FieldType, tree);
@@ -72,6 +73,11 @@ internal static partial class YamlValue
         reason = $"{scalar.Description} is not below 2^53, the limit for exact integers";
         return inexact ? null : Value.ForNumber(number);
     }
+
+    private static Value? ConvertListOrScalar(YamlTree tree) =>
+        tree is YamlTree.Sequence list
+            ? Value.ForList([.. list.Items.Select(item => ConvertSearched(item, out _) ?? Value.ForNull())])
+            : ConvertSearched(tree, out _);
 
     private static string? Plain(YamlTree tree) =>
         tree is YamlTree.Scalar { IsUnquoted: true } scalar ? scalar.Text : null;

@@ -78,13 +78,13 @@ internal sealed record DeviceProbe(
         );
     }
 
-    /// <summary>Returns the sizes of a trial. For sizes that the search chooses, uses small ones.</summary>
+    /// <summary>Returns the sizes of a trial. For sizes that the search chooses, uses small ones. Images become squares that the probe can halve.</summary>
     private static ProbeShape ShapeOf(TrialSpec trial)
     {
         var rows = trial.HasBatchSize && trial.Shards.HasData ? trial.BatchSize / trial.Shards.Data : 0;
         var model = trial.Model;
         return new(
-            Or(model.ImageSize, 32),
+            Math.Clamp(1 << int.Log2(Or(ImageSize.Of(model.ImageSize).Shorter, 32)), 8, 256),
             Or(model.Channels, 1),
             Or(model.Width, 16),
             Or(model.FeatureDim, 128),

@@ -36,6 +36,7 @@ internal static class NetworkComparison
         "model.encoder",
         "model.generator",
         "model.image_size",
+        "model.input_channels",
         "model.latent_dim",
     ];
 

@@ -22,6 +22,7 @@ internal static class SweepDatasets
         "dataset.subfolders",
         "dataset.direction",
         "model.image_size",
+        "model.input_channels",
         "model.channels",
     ];
 

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using TaskNames = DivCo.Training.Rules.Tasks;
@@ -7,22 +8,41 @@ namespace DivCo.Training.Config;
 /// <summary>Sizes and layers of a trial's networks.</summary>
 public sealed record ModelConfig
 {
+    public const int MaxChannels = 256;
+
     [Setting(
         "model.image_size",
-        "Height and width of the images.",
-        Values = [32, 64, 128, 256],
+        "Size of the images that the networks train on. Built-in networks need at least 8 pixels; paired: 24; unpaired: 16, and multiples of 4.",
+        Max = 1024,
         Default = 32,
         OtherNames = ["img_size", "resolution", "crop_size", "fine_size"]
     )]
-    public required int ImageSize { get; init; }
+    public required ImageSize ImageSize { get; init; }
 
     [Setting(
         "model.channels",
-        "1 for grey images, 3 for colour.",
-        Values = [1, 3],
-        DefaultFrom = nameof(ChannelsDefault)
+        "Channels of generated images: 1 for grey, 3 for colour, or any other number of bands or labels.",
+        Min = 1,
+        Max = MaxChannels,
+        DefaultFrom = nameof(ChannelsDefault),
+        OtherNames = ["output_nc", "out_channels"]
     )]
     public required int Channels { get; init; }
+
+    [Setting(
+        "model.input_channels",
+        "Channels of the input image of a pair.",
+        Min = 1,
+        Max = MaxChannels,
+        DefaultText = "model.channels",
+        When = nameof(FieldConditions.PairInputs),
+        OtherNames = ["input_nc", "in_channels"]
+    )]
+    public int InputChannels
+    {
+        get => field > 0 ? field : Channels;
+        init;
+    }
 
     [Setting(
         "model.width",
@@ -106,6 +126,13 @@ public sealed record ModelConfig
         from network in new[] { ("generator", Generator), ("discriminator", Discriminator), ("encoder", Encoder) }
         where network.Item2 is not null
         select (network.Item1, network.Item2);
+
+    /// <summary>
+    /// Returns how many of <paramref name="rows"/> images a trained generator computes in one call. Above 256 x 256 pixels, a call has no more pixels
+    /// than 16 images of that size, so that pictures and evaluations don't need much more memory than the training.
+    /// </summary>
+    public int CountRowsPerCall(int rows) =>
+        ImageSize.Pixels <= 256 * 256 ? rows : Math.Clamp(16 * 256 * 256 / ImageSize.Pixels, 1, rows);
 
     internal static FieldDefault ChannelsDefault =>
         new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };

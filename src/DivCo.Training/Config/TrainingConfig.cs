@@ -387,7 +387,7 @@ public sealed class TrainingConfigException(string message, Exception? inner = n
 public sealed record DatasetConfig
 {
     internal const int MinLoadSize = 32,
-        MaxLoadSize = 1024;
+        MaxLoadSize = 2048;
 
     [Setting(
         "dataset.name",
@@ -410,11 +410,10 @@ public sealed record DatasetConfig
     [Setting(
         "dataset.load_size",
         "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
-        Min = MinLoadSize,
         Max = MaxLoadSize,
         DefaultFrom = nameof(LoadSizeDefault)
     )]
-    public int? LoadSize { get; init; }
+    public ImageSize? LoadSize { get; init; }
 
     [Setting(
         "dataset.flip",

@@ -2,6 +2,7 @@ using System.Reflection;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
+using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Training.Config;
 
@@ -22,6 +23,7 @@ internal static class TrialSettings
             )
             {
                 var wanted = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
+                value = wanted == typeof(ImageSize) ? ImageSize.Of((Value)value) : value;
                 property.SetValue(settings, wanted.IsEnum ? Choice.Parse(wanted, (string)value) : value);
             }
         }

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
@@ -14,11 +15,11 @@ public abstract class Dataset
     /// <summary>Name of the data set, as in a spec's <c>dataset.name</c>.</summary>
     public abstract string Name { get; }
 
-    /// <summary>Number of channels of the images that a model generates: 1 or 3.</summary>
+    /// <summary>Number of channels of the images that a model generates.</summary>
     public abstract int Channels { get; }
 
     /// <summary>Height and width of an image in pixels.</summary>
-    public abstract int ImageSize { get; }
+    public abstract ImageSize ImageSize { get; }
 
     /// <summary>SHA-256 (lower-case hex) that identifies the images and their order.</summary>
     public abstract string Sha256 { get; }
@@ -33,8 +34,8 @@ public abstract class Dataset
     /// <summary>Why images come from their files instead of a pack, which is slow. Null if none has. It can appear during training.</summary>
     public string? Warning => Packed?.Warning;
 
-    /// <summary>Number of values in one image: channels * size * size.</summary>
-    public int ImageLength => Channels * ImageSize * ImageSize;
+    /// <summary>Number of values in one image: channels * height * width.</summary>
+    public int ImageLength => Channels * ImageSize.Pixels;
 
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
@@ -57,7 +58,7 @@ public abstract class Dataset
         if (destination.Length != length)
         {
             throw new ArgumentException(
-                $"an image of {Name} has {length} values ({length / (ImageSize * ImageSize)} x {ImageSize} x {ImageSize}), not {destination.Length}",
+                $"an image of {Name} has {length} values ({length / ImageSize.Pixels} x {ImageSize}), not {destination.Length}",
                 nameof(destination)
             );
         }
@@ -93,10 +94,17 @@ public enum Split
 /// <param name="Name"><c>dataset.name</c>.</param>
 /// <param name="Split">Training or test images.</param>
 /// <param name="ImageSize"><c>model.image_size</c>: height and width in pixels.</param>
-/// <param name="Channels"><c>model.channels</c>: 1 or 3.</param>
+/// <param name="Channels"><c>model.channels</c>.</param>
 /// <param name="DataRoot">Folder with one subfolder for each data set (DIVCO_DATA). Null to look where system packages install data sets.</param>
-public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int Channels, string? DataRoot)
+public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSize, int Channels, string? DataRoot)
 {
+    /// <summary><c>model.input_channels</c>: channels of the input of a pair. <see cref="Channels"/> unless it's set.</summary>
+    public int InputChannels
+    {
+        get => field > 0 ? field : Channels;
+        init;
+    }
+
     /// <summary>
     /// Kind of data that the task needs. Only an <c>image-folder</c> uses this, because its images can be read as classes, pairs or domains. Null for
     /// classes.
@@ -110,7 +118,7 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
     /// <c>dataset.load_size</c> of an image-folder: images are resized to this, then cropped to <see cref="ImageSize"/>. Null to resize images
     /// directly to <see cref="ImageSize"/>.
     /// </summary>
-    public int? LoadSize { get; init; }
+    public ImageSize? LoadSize { get; init; }
 
     /// <summary><c>dataset.flip</c>: true to mirror images at random. Test images are never mirrored.</summary>
     public bool Flip { get; init; }
@@ -131,28 +139,23 @@ public sealed record DatasetRequest(string Name, Split Split, int ImageSize, int
     public string? Cache { get; init; }
 
     /// <summary>Creates the request for the data set of a trial.</summary>
-    public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot)
-    {
-        return Create(config.Task, config.Dataset, config.Model.ImageSize, config.Model.Channels, split, dataRoot);
-    }
+    public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot) =>
+        Create(config.Task, config.Dataset, config.Model, split, dataRoot);
 
     /// <summary>Creates the request for the data set of a trial. The trial may still lack settings that have nothing to do with its images.</summary>
-    public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot)
-    {
-        var dataset = DatasetConfig.Parse(trial);
-        return Create(trial.Task, dataset, trial.Model.ImageSize, trial.Model.Channels, split, dataRoot);
-    }
+    public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot) =>
+        Create(trial.Task, DatasetConfig.Parse(trial), TrialSettings.Read<ModelConfig>(trial), split, dataRoot);
 
     private static DatasetRequest Create(
         string task,
         DatasetConfig dataset,
-        int imageSize,
-        int channels,
+        ModelConfig model,
         Split split,
         string? dataRoot
     ) =>
-        new(dataset.Name, split, imageSize, channels, dataRoot)
+        new(dataset.Name, split, model.ImageSize, model.Channels, dataRoot)
         {
+            InputChannels = model.InputChannels,
             Kind = DatasetKinds.NeededBy(task),
             Path = dataset.Path,
             LoadSize = dataset.LoadSize,

@@ -76,7 +76,7 @@ public static class DatasetCatalog
 
     /// <summary>Opens a data set without mirroring.</summary>
     /// <inheritdoc cref="Open(DatasetRequest)"/>
-    public static Dataset Open(string name, Split split, int imageSize, int channels, string? dataRoot) =>
+    public static Dataset Open(string name, Split split, ImageSize imageSize, int channels, string? dataRoot) =>
         Open(new DatasetRequest(name, split, imageSize, channels, dataRoot));
 
     /// <summary>Opens a data set and checks that it is complete and undamaged.</summary>
@@ -126,15 +126,15 @@ public static class DatasetCatalog
     }
 
     /// <exception cref="DatasetException">A built-in data set doesn't exist in this image size or number of channels.</exception>
-    internal static void CheckForm(string name, int imageSize, int channels)
+    internal static void CheckForm(string name, ImageSize imageSize, int channels)
     {
         if (KnownDataset.All.FirstOrDefault(set => set.Name == name)?.Form is { } form)
         {
-            Require("model.image_size", imageSize, form.Size, form.WhySize);
-            Require("model.channels", channels, form.Channels, form.WhyChannels);
+            Require("model.image_size", imageSize.Setting, form.Size.Setting, form.WhySize);
+            Require("model.channels", $"{channels}", $"{form.Channels}", form.WhyChannels);
         }
 
-        void Require(string field, int found, int allowed, string why)
+        void Require(string field, string found, string allowed, string why)
         {
             if (found != allowed)
             {
@@ -148,6 +148,7 @@ public static class DatasetCatalog
     private static DatasetRequest Normalise(DatasetRequest request) =>
         request with
         {
+            InputChannels = request.InputChannels, // requests with the same number are equal, whether they set it or not
             Kind = request.Name == ImageFolder.DatasetName ? request.Kind : null,
             DataRoot = string.IsNullOrEmpty(request.DataRoot)
                 ? null

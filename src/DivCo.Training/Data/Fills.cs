@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Data;
@@ -54,14 +55,14 @@ public sealed class Fills : ImagePairs
     public override int InputChannels => 1;
 
     /// <inheritdoc/>
-    public override int ImageSize => Size;
+    public override ImageSize ImageSize => Size;
 
     /// <inheritdoc/>
     public override string Sha256 { get; }
 
     /// <summary>Creates the training or test pairs.</summary>
     /// <exception cref="DatasetException">The model's image size or number of channels doesn't fit the data set.</exception>
-    public static Fills Create(int imageSize, int channels, Split split)
+    public static Fills Create(ImageSize imageSize, int channels, Split split)
     {
         DatasetCatalog.CheckForm(DatasetName, imageSize, channels);
         return new Fills(split);

@@ -6,15 +6,15 @@ public abstract class ImagePairs : Dataset, IConditionedImages
     /// <summary>Number of pairs.</summary>
     public abstract int Count { get; }
 
-    /// <summary>Channels of an input image: 1 or 3.</summary>
+    /// <summary>Channels of an input image.</summary>
     public abstract int InputChannels { get; }
 
     /// <summary>Number of values in one input image.</summary>
-    public int InputLength => InputChannels * ImageSize * ImageSize;
+    public int InputLength => InputChannels * ImageSize.Pixels;
 
     int IConditionedImages.Conditions => Count;
 
-    long[] IConditionedImages.ConditionShape => [InputChannels, ImageSize, ImageSize];
+    long[] IConditionedImages.ConditionShape => ImageSize.Shape(InputChannels);
 
     internal sealed override DatasetKind Kind => DatasetKind.ImagePairs;
 

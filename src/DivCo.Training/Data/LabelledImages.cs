@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Data;
 
 /// <summary>Images that each have a condition: a class or another image.</summary>
@@ -9,7 +11,7 @@ internal interface IConditionedImages
 
     int Channels { get; }
 
-    int ImageSize { get; }
+    ImageSize ImageSize { get; }
 
     int ImageLength { get; }
 
@@ -42,7 +44,7 @@ public abstract class LabelledImages : Dataset, IConditionedImages
     /// Creates a data set with class names but no images. With such a data set, a model can generate images on machines that don't have the original
     /// images.
     /// </summary>
-    public static LabelledImages WithoutImages(IReadOnlyList<string> names, int channels, int imageSize) =>
+    public static LabelledImages WithoutImages(IReadOnlyList<string> names, int channels, ImageSize imageSize) =>
         new ClassNamesOnly(names, channels, imageSize);
 
     int IConditionedImages.Conditions => Classes;
@@ -94,7 +96,7 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         }
     }
 
-    private sealed class ClassNamesOnly(IReadOnlyList<string> names, int channels, int imageSize) : LabelledImages
+    private sealed class ClassNamesOnly(IReadOnlyList<string> names, int channels, ImageSize imageSize) : LabelledImages
     {
         public override string Name => "classes";
 
@@ -103,7 +105,7 @@ public abstract class LabelledImages : Dataset, IConditionedImages
 
         public override int Channels => channels;
 
-        public override int ImageSize => imageSize;
+        public override ImageSize ImageSize => imageSize;
 
         public override string Sha256 => "";
 

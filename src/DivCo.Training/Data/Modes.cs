@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Data;
@@ -31,7 +32,7 @@ public sealed class Modes : LabelledImages
     /// </summary>
     private readonly int _first;
 
-    private Modes(int imageSize, int channels, Split split)
+    private Modes(ImageSize imageSize, int channels, Split split)
     {
         (ImageSize, Channels) = (imageSize, channels);
         var training = Classes * ModesPerClass * ImagesPerMode;
@@ -42,7 +43,7 @@ public sealed class Modes : LabelledImages
             ModeFigure.Draw(
                 i / ModesPerClass,
                 i % ModesPerClass,
-                imageSize,
+                imageSize.Height,
                 channels,
                 _centres.AsSpan(i * ImageLength, ImageLength)
             );
@@ -64,7 +65,7 @@ public sealed class Modes : LabelledImages
     public override int Channels { get; }
 
     /// <inheritdoc/>
-    public override int ImageSize { get; }
+    public override ImageSize ImageSize { get; }
 
     /// <inheritdoc/>
     public override string Sha256 { get; }
@@ -74,10 +75,10 @@ public sealed class Modes : LabelledImages
 
     /// <summary>Creates the training or test images.</summary>
     /// <exception cref="DatasetException">The data set doesn't exist in this image size or number of channels.</exception>
-    public static Modes Create(int imageSize, int channels, Split split = Split.Train) =>
-        imageSize is < MinSize or > MaxSize
+    public static Modes Create(ImageSize imageSize, int channels, Split split = Split.Train) =>
+        imageSize.Height is < MinSize or > MaxSize || imageSize.Width != imageSize.Height
             ? throw new DatasetException(
-                $"model.image_size is {imageSize}; allowed for {DatasetName}: {MinSize} to {MaxSize}. Set model.image_size: {MinSize}."
+                $"model.image_size is {imageSize.Setting}; allowed for {DatasetName}: squares of {MinSize} to {MaxSize}. Set model.image_size: {MinSize}."
             )
         : channels is not (1 or 3)
             ? throw new DatasetException(
@@ -130,7 +131,7 @@ public sealed class Modes : LabelledImages
     private string Hash()
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        hash.AppendData(Encoding.ASCII.GetBytes($"{DatasetName} {Count} {Channels} {ImageSize}\n"));
+        hash.AppendData(Encoding.ASCII.GetBytes($"{DatasetName} {Count} {Channels} {ImageSize.Setting}\n"));
         float[] image = new float[ImageLength];
         for (int index = 0; index < Classes * ModesPerClass; index++)
         {

@@ -194,7 +194,13 @@ public sealed record TrialEvaluation(
             {
                 TorchRuntime.Initialise();
                 TorchRuntime.EnterThread();
-                using var _ = new ExportedFeatures(path, trial.Model.Channels, trial.Model.ImageSize, device, longest);
+                using var _ = new ExportedFeatures(
+                    path,
+                    trial.Model.Channels,
+                    ImageSize.Of(trial.Model.ImageSize),
+                    device,
+                    longest
+                );
             }
             catch (EvaluationException e)
             {

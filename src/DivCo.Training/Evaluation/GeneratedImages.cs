@@ -108,7 +108,7 @@ internal sealed class GeneratedImages(
     {
         if (standIn is not null)
         {
-            var images = new HostTensor<float>(chunk.Rows, test.Channels, test.ImageSize, test.ImageSize);
+            var images = new HostTensor<float>([chunk.Rows, .. test.ImageSize.Shape(test.Channels)]);
             for (var i = 0; i < chunk.Rows; i++)
             {
                 standIn(chunk.Condition, chunk.First + i, images.Values.Slice(i * test.ImageLength, test.ImageLength));

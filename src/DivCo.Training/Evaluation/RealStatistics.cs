@@ -138,7 +138,7 @@ internal sealed class RealStatistics
         {
             using var scope = NewDisposeScope();
             var rows = batches[(int)batch];
-            var images = new HostTensor<float>(rows.Length, form.Channels, form.ImageSize, form.ImageSize);
+            var images = new HostTensor<float>([rows.Length, .. form.ImageSize.Shape(form.Channels)]);
             for (var i = 0; i < rows.Length; i++)
             {
                 real.Copy(rows[i], images.Values.Slice(i * form.ImageLength, form.ImageLength));

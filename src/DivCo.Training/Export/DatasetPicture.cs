@@ -25,8 +25,8 @@ public static class DatasetPicture
             [.. rows.SelectMany(row => row.Images).SelectMany(image => image)],
             rows.Count,
             Columns,
-            dataset.Channels,
-            dataset.ImageSize,
+            SampleGrid.CountColours(dataset),
+            FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize),
             rows.Select(row => row.Name)
         );
     }
@@ -62,8 +62,11 @@ public static class DatasetPicture
         [
             (
                 "input",
-                Row(pairs, pairs.Count, (i, image) =>
-                    pairs.CopyPair(i, varied.Draw(0, i), image, Rest(pairs.ImageLength))
+                Row(
+                    pairs,
+                    pairs.Count,
+                    (i, image) => pairs.CopyPair(i, varied.Draw(0, i), image, Rest(pairs.ImageLength)),
+                    pairs.InputChannels
                 )
             ),
             (
@@ -89,20 +92,23 @@ public static class DatasetPicture
             ),
         ];
 
-    private static float[][] Row(Dataset dataset, int count, Action<int, float[]> copy)
+    /// <param name="channels">Channels of the copied images. Null for those of the data set.</param>
+    private static float[][] Row(Dataset dataset, int count, Action<int, float[]> copy, int? channels = null)
     {
-        var row = new float[Columns][];
-        for (var i = 0; i < Columns; i++)
+        var (size, colours) = (
+            FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize),
+            SampleGrid.CountColours(dataset)
+        );
+        var image = new float[(channels ?? dataset.Channels) * dataset.ImageSize.Pixels];
+        var row = Enumerable.Repeat(Enumerable.Repeat(Empty, colours * size.Pixels).ToArray(), Columns).ToArray();
+        for (var i = 0; i < Math.Min(count, Columns); i++)
         {
-            row[i] = new float[dataset.ImageLength];
-            if (i < count)
-            {
-                copy(i, row[i]);
-            }
-            else
-            {
-                row[i].AsSpan().Fill(Empty);
-            }
+            copy(i, image);
+            row[i] = SampleGrid.ToVisible(
+                AreaResize.Apply(image, dataset.ImageSize, size),
+                channels ?? dataset.Channels,
+                colours
+            );
         }
 
         return row;

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks;
@@ -29,10 +30,16 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
 
     public int Channels => model.Dataset.Channels;
 
-    public int ImageSize => model.Dataset.ImageSize;
+    /// <summary>Channels of the images that the generator translates.</summary>
+    public int InputChannels => (model.Dataset as ImagePairs)?.InputChannels ?? Channels;
+
+    /// <summary>Channels of a picture that shows inputs and results: 1 or 3. See <see cref="SampleGrid.ToVisible"/>.</summary>
+    public int Colours => SampleGrid.CountColours(model.Dataset);
+
+    public ImageSize ImageSize => model.Dataset.ImageSize;
 
     /// <summary>True if the generator translates images of any size.</summary>
-    public bool TakesAnySize => model.Task.SizeMultiple is not null;
+    public bool TakesAnySize => model.Task.InputSides is not null;
 
     /// <summary>
     /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
@@ -51,7 +58,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             Rules.Tasks.Paired => (6 * width) + (3 * config.Model.LatentDim),
             _ => 2 * width,
         };
-        return sizeof(float) * (maps + (8L * config.Model.Channels));
+        return sizeof(float) * (maps + (4L * (config.Model.Channels + config.Model.InputChannels)));
     }
 
     /// <summary>Returns the number of pixels that the generator computes for an input, including the padding.</summary>
@@ -101,7 +108,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     internal float[] Generate(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
-        var (task, height, width) = (model.Task, input?.Height ?? ImageSize, input?.Width ?? ImageSize);
+        var (task, height, width) = (model.Task, input?.Height ?? ImageSize.Height, input?.Width ?? ImageSize.Width);
         var length = Channels * height * width;
         var images = new float[checked(count * length)];
         for (var first = 0; first < count; first += Rows)
@@ -130,7 +137,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         return latent is null ? null : ComputeDevice.Read<float>(latent);
     }
 
-    /// <summary>Returns a condition as an image, [C, H, W]. Null if conditions aren't images.</summary>
+    /// <summary>Returns a condition as an image, [input channels, H, W]. Null if conditions aren't images.</summary>
     public float[]? ConditionImage(int condition)
     {
         using var scope = NewDisposeScope();
@@ -154,7 +161,9 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     }
 
     private int Pad(int size) =>
-        model.Task.SizeMultiple is { } multiple ? (size + multiple - 1) / multiple * multiple : size;
+        model.Task.InputSides is var (least, multiple)
+            ? Math.Max(least, (size + multiple - 1) / multiple * multiple)
+            : size;
 
     private static (double First, double Second) Weights(float[] from, float[] to, double share)
     {
@@ -184,8 +193,17 @@ internal static class FixedSamples
     /// <summary>Number of latents for each condition.</summary>
     public const int PerCondition = 16;
 
+    /// <summary>Returns the size at which samples are shown and measured. It has at most 256 pixels on a side, and 2^20 values in all channels.</summary>
+    public static ImageSize SizeOf(int channels, ImageSize size)
+    {
+        var scale = Math.Min(1, Math.Min(256.0 / size.Longer, Math.Sqrt((1 << 20) / ((double)channels * size.Pixels))));
+        return new(Scale(size.Height), Scale(size.Width));
+
+        int Scale(int side) => Math.Max(1, (int)Math.Round(side * scale));
+    }
+
     /// <param name="state">The task's state, or a copy of it.</param>
-    /// <returns>[picture conditions, 16, C, H, W] in [-1, 1].</returns>
+    /// <returns>[picture conditions, 16, C, H, W] in [-1, 1], scaled down to <see cref="SizeOf"/>.</returns>
     public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed, CancellationToken abort)
     {
         var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
@@ -208,9 +226,9 @@ internal static class FixedSamples
             }
 
             var condition = conditions[row];
-            var generated = ComputeDevice.Read<float>(
-                task.Device.Evaluate(() => task.Generate(state, condition, task.Device.Upload(latents)))
-            );
+            var whole = task.Device.Evaluate(() => task.Generate(state, condition, task.Device.Upload(latents)));
+            var size = Layers.SizeOf(whole);
+            var generated = AreaResize.Apply(ComputeDevice.Read<float>(whole), size, SizeOf((int)whole.shape[1], size));
             images = images.Length > 0 ? images : new float[conditions.Count * generated.Length];
             generated.CopyTo(images.AsSpan(row * generated.Length));
         }

@@ -38,7 +38,7 @@ public sealed class ImageWriter(
     private const string LatentTensor = "latents";
     private const int MaxLatentBytes = 1 << 30;
 
-    private readonly int _length = generator.Channels * generator.ImageSize * generator.ImageSize;
+    private readonly int _length = generator.Channels * generator.ImageSize.Pixels;
     private readonly int _fitting = SampleGrid.CountFitting(generator.ImageSize);
 
     /// <summary>Number of columns of the picture that show the condition: 1 if it's an image, otherwise 0.</summary>
@@ -171,7 +171,7 @@ public sealed class ImageWriter(
             [.. indices.SelectMany(index => latents(number, index))],
             input
         );
-        var (length, width) = (images.Length / indices.Count, input?.Width ?? generator.ImageSize);
+        var (length, width) = (images.Length / indices.Count, input?.Width ?? generator.ImageSize.Width);
         foreach (var index in indices)
         {
             var image = new ArraySegment<float>(images, (index - first) * length, length);
@@ -195,7 +195,7 @@ public sealed class ImageWriter(
         {
             if (row < Rows && column < Columns)
             {
-                var square = InputImages.Scale(image(), generator.ImageSize, crop: true);
+                var square = InputImages.Scale(image(), generator.ImageSize.Height, crop: true);
                 PixelValues.Scale(square.Levels, Cell(cells, row, column));
             }
         }

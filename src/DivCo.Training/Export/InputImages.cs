@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
@@ -75,7 +76,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
     internal static Pixels Read(string path, TrainingConfig config, bool isScaled)
     {
         var image = ImageDecoder.Decode(ImageScan.ReadBytes(path)).WithChannels(config.Model.Channels);
-        return isScaled ? Scale(image, config.Model.ImageSize, config.Dataset.Crop ?? true) : image;
+        return isScaled ? Scale(image, config.Model.ImageSize.Height, config.Dataset.Crop ?? true) : image;
     }
 
     internal static Pixels Scale(Pixels image, int size, bool crop) =>
@@ -96,9 +97,9 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
         public override int Channels => model.Channels;
 
-        public override int InputChannels => model.Channels;
+        public override int InputChannels => model.InputChannels;
 
-        public override int ImageSize => model.ImageSize;
+        public override ImageSize ImageSize => model.ImageSize;
 
         public override string Sha256 => "";
 
@@ -122,7 +123,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
         public override int Channels => model.Channels;
 
-        public override int ImageSize => model.ImageSize;
+        public override ImageSize ImageSize => model.ImageSize;
 
         public override string Sha256 => "";
 

@@ -59,9 +59,9 @@ public static class PyTorchExport
             config.Task,
             snapshot.Step,
             config.Model.Norm.ToString().ToLowerInvariant(),
-            config.Model.ImageSize,
+            [config.Model.ImageSize.Height, config.Model.ImageSize.Width],
             config.Model.Channels,
-            InputChannelsOf(config, snapshot),
+            config.Task == TaskNames.ClassConditional ? null : config.Model.InputChannels,
             config.Model.LatentDim,
             ClassesOf(config, snapshot),
             classNames
@@ -87,26 +87,12 @@ public static class PyTorchExport
     /// shows the number. Null if the task has no classes.
     /// </summary>
     private static int? ClassesOf(TrainingConfig config, TrainingSnapshot snapshot) =>
-        config.Task == TaskNames.ClassConditional
-            ? BesideTheLatent(config, snapshot, "generator.layer1.weight", axis: 0)
-            : null;
+        config.Task == TaskNames.ClassConditional ? BesideTheLatent(config, snapshot, "generator.layer1.weight") : null;
 
-    /// <summary>
-    /// Returns the number of channels of an input image. The generator's first layer has one input for each of these channels and one for each
-    /// element of the latent. Null if conditions aren't images.
-    /// </summary>
-    private static int? InputChannelsOf(TrainingConfig config, TrainingSnapshot snapshot) =>
-        config.Task switch
-        {
-            "paired" => BesideTheLatent(config, snapshot, "generator.down1.weight", axis: 1),
-            "unpaired" => config.Model.Channels,
-            _ => null,
-        };
-
-    private static int BesideTheLatent(TrainingConfig config, TrainingSnapshot snapshot, string first, int axis) =>
+    private static int BesideTheLatent(TrainingConfig config, TrainingSnapshot snapshot, string first) =>
         snapshot.Weights.FirstOrDefault(tensor => tensor.Name == first)?.Shape is { Count: 4 } shape
-        && shape[axis] > config.Model.LatentDim
-            ? (int)shape[axis] - config.Model.LatentDim
+        && shape[0] > config.Model.LatentDim
+            ? (int)shape[0] - config.Model.LatentDim
             : throw new CheckpointException(
                 CheckpointFault.Foreign,
                 first,
@@ -144,13 +130,14 @@ public static class PyTorchExport
 
 /// <summary>The content of an export's <c>model.json</c>: the facts that a program needs to use the model.</summary>
 /// <param name="Step">Number of steps for which the model was trained.</param>
+/// <param name="ImageSize">Height and width of the images in the training.</param>
 /// <param name="InputChannels">Channels of the input image. Null if conditions are classes.</param>
 /// <param name="Classes">Number of classes. Null if conditions are images.</param>
 internal sealed record ExportedModel(
     string Task,
     int Step,
     string Norm,
-    int ImageSize,
+    IReadOnlyList<int> ImageSize,
     int Channels,
     int? InputChannels,
     int LatentDim,
@@ -175,7 +162,7 @@ internal static class ModelCard
             Trained for {CountText.Format(
                 model.Step,
                 "step"
-            )} with DivCo.Cluster (task `{model.Task}`). Generates {model.ImageSize} x {model.ImageSize} images with {CountText.Format(
+            )} with DivCo.Cluster (task `{model.Task}`). Generates images {model.ImageSize[0]} high and {model.ImageSize[1]} wide, with {CountText.Format(
                 model.Channels,
                 "channel"
             )} and values in [-1, 1].
@@ -240,7 +227,7 @@ internal static class ModelCard
                     images = model(torch.randn(4, {model.LatentDim}), labels)
                 """
             : $"""
-                inputs = torch.zeros(4, {model.InputChannels}, {model.ImageSize}, {model.ImageSize})    # your images, in [-1, 1]
+                inputs = torch.zeros(4, {model.InputChannels}, {model.ImageSize[0]}, {model.ImageSize[1]})    # your images, in [-1, 1]
                 with torch.no_grad():
                     images = model(inputs, {(model.LatentDim > 0 ? "torch.randn" : "torch.empty")}(4, {model.LatentDim}){(
                     model.Task == "unpaired" ? ", to=\"b\"" : ""
@@ -253,6 +240,6 @@ internal static class ModelCard
             model.LatentDim > 0 ? $"\"latents\": numpy.random.randn(4, {model.LatentDim}).astype(\"float32\"), " : "";
         return model.Classes is { } classes
             ? $$"""images = session.run(None, {{{latents}}"labels": numpy.arange(4) % {{classes}}})[0]"""
-            : $$"""images = session.run(None, {{{latents}}"image": numpy.zeros((4, {{model.InputChannels}}, {{model.ImageSize}}, {{model.ImageSize}}), "float32")})[0]""";
+            : $$"""images = session.run(None, {{{latents}}"image": numpy.zeros((4, {{model.InputChannels}}, {{model.ImageSize[0]}}, {{model.ImageSize[1]}}), "float32")})[0]""";
     }
 }

@@ -6,9 +6,10 @@ namespace DivCo.Training.Export;
 /// </summary>
 internal sealed class RowNames
 {
+    public const int Height = 9 * Scale;
+
     private const int Scale = 2;
     private const int Advance = 6 * Scale;
-    private const int Height = 9 * Scale;
     private const int Margin = 4;
     private const int MaxLetters = 24;
     private const byte Ink = 235;

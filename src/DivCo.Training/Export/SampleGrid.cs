@@ -1,3 +1,7 @@
+using System.Numerics;
+using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Data;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 using SkiaSharp;
@@ -18,7 +22,7 @@ public static class SampleGrid
     private static readonly TimeSpan _frameTime = TimeSpan.FromMilliseconds(80);
 
     /// <summary>Encodes the grid as PNG. The same images give the same bytes.</summary>
-    /// <param name="images">[rows, columns, channels, size, size] in [-1, 1]. Values outside are clipped, NaN is black.</param>
+    /// <param name="images">[rows, columns, channels, H, W] in [-1, 1]. Values outside are clipped, NaN is black.</param>
     /// <param name="channels">1 (grey) or 3 (red, green, blue).</param>
     /// <param name="names">Name of each row, drawn beside it. Null for no names.</param>
     /// <exception cref="ArgumentException">The sizes don't match the images, or the picture would be wider or higher than 16,384 pixels.</exception>
@@ -27,7 +31,7 @@ public static class SampleGrid
         int rows,
         int columns,
         int channels,
-        int size,
+        ImageSize size,
         IEnumerable<string>? names = null
     )
     {
@@ -51,7 +55,7 @@ public static class SampleGrid
         int rows,
         int columns,
         int channels,
-        int size,
+        ImageSize size,
         IEnumerable<string>? names = null
     )
     {
@@ -83,43 +87,88 @@ public static class SampleGrid
     /// <summary>Returns the label for a condition's row: its name, or its number if the name has letters that can't be drawn.</summary>
     public static string Label(string name, int number) => RowNames.Label(name, number);
 
+    /// <summary>Returns the number of channels of a data set's pictures: 1 if all its images are grey, otherwise 3.</summary>
+    internal static int CountColours(Dataset dataset) =>
+        dataset is { Channels: 1 } and not ImagePairs { InputChannels: > 1 } ? 1 : 3;
+
+    /// <summary>
+    /// Converts an image for a picture. Grey and RGB stay as they are. With any other number of channels, each channel has a hue, so each label of a
+    /// map gets its own colour. A pixel mixes the hues by the values of its channels, and is as bright as the largest one.
+    /// </summary>
+    /// <param name="image">[channels, H, W] in [-1, 1].</param>
+    /// <param name="colours">Channels of the result, from <see cref="CountColours"/>.</param>
+    internal static float[] ToVisible(ReadOnlySpan<float> image, int channels, int colours)
+    {
+        if (channels is 1 or 3)
+        {
+            return channels == colours ? [.. image] : [.. image, .. image, .. image];
+        }
+
+        // Steps of the golden angle keep the hues of any number of channels apart.
+        var hues = Enumerable
+            .Range(0, channels)
+            .Select(channel => SKColor.FromHsv(channel * 137.508f % 360, 100, 100))
+            .ToArray();
+        var pixels = image.Length / channels;
+        var visible = new float[3 * pixels];
+        for (var pixel = 0; pixel < pixels; pixel++)
+        {
+            var (mix, largest) = (Vector3.Zero, 0f);
+            for (var channel = 0; channel < channels; channel++)
+            {
+                var weight = Level(image[(channel * pixels) + pixel]) / 255f;
+                mix += weight * new Vector3(hues[channel].Red, hues[channel].Green, hues[channel].Blue);
+                largest = Math.Max(largest, weight);
+            }
+
+            mix *= 2 * largest / Math.Max(1, Math.Max(mix.X, Math.Max(mix.Y, mix.Z)));
+            (visible[pixel], visible[pixels + pixel], visible[(2 * pixels) + pixel]) = (
+                mix.X - 1,
+                mix.Y - 1,
+                mix.Z - 1
+            );
+        }
+
+        return visible;
+    }
+
     private static SKBitmap Draw(
         ReadOnlySpan<float> images,
         int rows,
         int columns,
         int channels,
-        int size,
+        ImageSize size,
         RowNames names
     )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(rows, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(columns, 1);
-        ArgumentOutOfRangeException.ThrowIfLessThan(size, 1);
+        ArgumentOutOfRangeException.ThrowIfLessThan(size.Shorter, 1, nameof(size));
         if (channels is not (1 or 3))
         {
             throw new ArgumentOutOfRangeException(nameof(channels), channels, "images must have 1 or 3 channels");
         }
 
         int scale = ScaleOf(size);
-        long cell = ((long)size * scale) + Gutter;
-        if (Math.Max(rows * cell, (columns * cell) + names.Width) + Gutter > MaxSide)
+        var cell = CellOf(size);
+        if (Math.Max((long)rows * cell.Height, ((long)columns * cell.Width) + names.Width) + Gutter > MaxSide)
         {
             throw new ArgumentException(
                 $"a grid of {rows} x {columns} images of {size} pixels is larger than {MaxSide} pixels; show fewer images"
             );
         }
 
-        if (images.Length != (long)rows * columns * channels * size * size)
+        if (images.Length != (long)rows * columns * channels * size.Pixels)
         {
             throw new ArgumentException(
-                $"expected {rows} x {columns} images of {channels} x {size} x {size} values, found {images.Length} values",
+                $"expected {rows} x {columns} images of {channels} x {size} values, found {images.Length} values",
                 nameof(images)
             );
         }
 
         var info = new SKImageInfo(
-            names.Width + (int)(columns * cell) + Gutter,
-            (int)(rows * cell) + Gutter,
+            names.Width + (columns * cell.Width) + Gutter,
+            (rows * cell.Height) + Gutter,
             channels == 1 ? SKColorType.Gray8 : SKColorType.Rgba8888,
             SKAlphaType.Opaque
         );
@@ -130,16 +179,20 @@ public static class SampleGrid
     }
 
     /// <summary>Returns how many images fit side by side in a picture that is small enough to keep in memory and to view.</summary>
-    internal static int CountFitting(int size) => OverviewSide / ((size * ScaleOf(size)) + Gutter);
+    internal static int CountFitting(ImageSize size) => OverviewSide / CellOf(size).Longer;
 
     /// <summary>Returns the factor by which images are enlarged in the picture.</summary>
-    internal static int ScaleOf(int size) => Math.Max(1, (LegibleSize + size - 1) / size);
+    internal static int ScaleOf(ImageSize size) => (LegibleSize + size.Longer - 1) / size.Longer;
+
+    /// <summary>Returns the room of an image in the picture, with its gutter. It's high enough for the name of a row.</summary>
+    private static ImageSize CellOf(ImageSize size) =>
+        new(Math.Max(RowNames.Height, size.Height * ScaleOf(size)) + Gutter, (size.Width * ScaleOf(size)) + Gutter);
 
     private static void Paint(
         ReadOnlySpan<float> images,
         int columns,
         int channels,
-        int size,
+        ImageSize size,
         int scale,
         RowNames names,
         SKPixmap pixels
@@ -147,29 +200,29 @@ public static class SampleGrid
     {
         Span<byte> picture = pixels.GetPixelSpan();
         picture.Fill(GutterLevel);
-        int cell = (size * scale) + Gutter;
+        var cell = CellOf(size);
         int bytes = pixels.BytesPerPixel;
-        for (int top = Gutter; top < pixels.Height; top += cell)
+        for (int top = Gutter; top < pixels.Height; top += cell.Height)
         {
             if (names.Width > 0)
             {
-                names.Write(top / cell, picture, pixels.RowBytes, bytes, top + (cell / 2));
+                names.Write(top / cell.Height, picture, pixels.RowBytes, bytes, top + (cell.Height / 2));
             }
 
-            for (int row = 0; row < size; row++)
+            for (int row = 0; row < size.Height; row++)
             {
                 Span<byte> line = picture.Slice((top + (row * scale)) * pixels.RowBytes, pixels.RowBytes);
                 for (int column = 0; column < columns; column++)
                 {
-                    int image = ((top / cell) * columns) + column;
-                    ReadOnlySpan<float> planes = images.Slice(image * channels * size * size, channels * size * size);
+                    int image = ((top / cell.Height) * columns) + column;
+                    ReadOnlySpan<float> planes = images.Slice(image * channels * size.Pixels, channels * size.Pixels);
                     PaintRow(
-                        planes[(row * size)..],
-                        size,
-                        height: size,
+                        planes[(row * size.Width)..],
+                        size.Width,
+                        size.Height,
                         channels,
                         scale,
-                        line.Slice((names.Width + Gutter + (column * cell)) * bytes, size * scale * bytes)
+                        line.Slice((names.Width + Gutter + (column * cell.Width)) * bytes, size.Width * scale * bytes)
                     );
                 }
 
@@ -219,34 +272,33 @@ public static class SampleGrid
 }
 
 /// <summary>
-/// Arranges the images of a sample picture: a row for each condition. If conditions are images, each row starts with the condition's image.
+/// The picture of a checkpoint's samples, with a row for each condition. If conditions are images, each row starts with the condition's image.
 /// </summary>
 internal static class SamplePicture
 {
     /// <param name="samples">Images as returned by <see cref="FixedSamples.Generate"/>.</param>
-    /// <returns>Images [rows, columns, C, H, W].</returns>
-    public static (int Rows, int Columns, float[] Images) Arrange(GanTask task, float[] samples)
+    /// <inheritdoc cref="SampleGrid.EncodePng" path="/param[@name='names']"/>
+    public static byte[] EncodePng(GanTask task, Dataset dataset, float[] samples, IEnumerable<string>? names)
     {
-        using var _ = no_grad();
-        using var scope = NewDisposeScope();
-        var conditions = task.PictureConditions;
-        var rowLength = samples.Length / conditions.Count;
-        var imageLength = rowLength / FixedSamples.PerCondition;
-        var inputs = conditions.Select(task.ConditionImage).OfType<Tensor>().ToList();
-        var columns = FixedSamples.PerCondition + (inputs.Count > 0 ? 1 : 0);
-        var images = new float[conditions.Count * columns * imageLength];
-        for (var row = 0; row < conditions.Count; row++)
+        var (conditions, colours) = (task.PictureConditions, SampleGrid.CountColours(dataset));
+        var size = FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize);
+        var length = dataset.Channels * size.Pixels;
+        var cells = new List<float>(conditions.Count * (1 + FixedSamples.PerCondition) * colours * size.Pixels);
+        for (var sample = 0; sample < samples.Length / length; sample++)
         {
-            var cells = images.AsSpan(row * columns * imageLength, columns * imageLength);
-            if (inputs.Count > 0)
+            using var scope = NewDisposeScope();
+            var (row, column) = Math.DivRem(sample, FixedSamples.PerCondition);
+            if (column == 0 && task.ConditionImage(conditions[row]) is { } input)
             {
-                ComputeDevice.Read(inputs[row], cells);
+                var small = AreaResize.Apply(ComputeDevice.Read<float>(input), dataset.ImageSize, size);
+                cells.AddRange(SampleGrid.ToVisible(small, (int)input.shape[0], colours));
             }
 
-            samples.AsSpan(row * rowLength, rowLength).CopyTo(cells[^rowLength..]);
+            cells.AddRange(SampleGrid.ToVisible(samples.AsSpan(sample * length, length), dataset.Channels, colours));
         }
 
-        return (conditions.Count, columns, images);
+        var columns = cells.Count / conditions.Count / colours / size.Pixels;
+        return SampleGrid.EncodePng(CollectionsMarshal.AsSpan(cells), conditions.Count, columns, colours, size, names);
     }
 }
 

@@ -21,9 +21,10 @@ def read_safetensors(path):
 
 
 class Layer(nn.Module):
-    def __init__(self, inputs, outputs, first, norm):
+    def __init__(self, shape, size, first, norm):
         super().__init__()
-        self.conv = nn.ConvTranspose2d(inputs, outputs, 4, *((1, 0) if first else (2, 1)))
+        inputs, outputs, *kernel = shape
+        self.conv = nn.ConvTranspose2d(inputs, outputs, kernel) if first else nn.ConvTranspose2d(inputs, outputs, kernel, 2, 1, [side % 2 for side in size])
         self.norm = {"batch": nn.BatchNorm2d(outputs), "instance": nn.InstanceNorm2d(outputs, affine=True)}.get(norm, nn.Identity())
 
     def forward(self, x):
@@ -33,13 +34,14 @@ class Layer(nn.Module):
 class Generator(nn.Module):
     """forward(latents [rows, latent_dim], labels [rows] of int64) -> images [rows, C, H, W] in [-1, 1]."""
 
-    def __init__(self, state, norm, classes):
+    def __init__(self, state, norm, classes, image_size):
         super().__init__()
         self.classes = classes
         shapes = [state[f"layer{i}.conv.weight"].shape for i in range(1, 1 + sum(name.endswith("conv.weight") for name in state))]
         self.layers = len(shapes)
-        for i, (inputs, outputs, _, _) in enumerate(shapes, 1):
-            self.add_module(f"layer{i}", Layer(inputs, outputs, i == 1, norm if i < len(shapes) else "none"))
+        for i, shape in enumerate(shapes, 1):
+            size = [side >> (len(shapes) - i) for side in image_size]
+            self.add_module(f"layer{i}", Layer(shape, size, i == 1, norm if i < len(shapes) else "none"))
         self.load_state_dict(state)
         self.eval()
 
@@ -53,4 +55,4 @@ class Generator(nn.Module):
 def load(folder):
     with open(f"{folder}/model.json") as file:
         model = json.load(file)
-    return Generator(read_safetensors(f"{folder}/generator.safetensors"), model["norm"], model["classes"])
+    return Generator(read_safetensors(f"{folder}/generator.safetensors"), model["norm"], model["classes"], model["image_size"])

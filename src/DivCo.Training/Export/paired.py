@@ -22,7 +22,10 @@ def read_safetensors(path):
 
 
 class Generator(nn.Module):
-    """forward(inputs [rows, C, H, W] in [-1, 1], latents [rows, latent_dim]) -> images [rows, C, H, W] in [-1, 1]."""
+    """forward(inputs [rows, input_channels, H, W] in [-1, 1], latents [rows, latent_dim]) -> images [rows, C, H, W] in [-1, 1].
+
+    H and W may be any numbers from 2 ** depth up.
+    """
 
     def __init__(self, state):
         super().__init__()
@@ -31,7 +34,7 @@ class Generator(nn.Module):
             outputs, inputs, _, _ = state[f"down{i}.weight"].shape
             self.add_module(f"down{i}", nn.Conv2d(inputs, outputs, 4, 2, 1))
             inputs, outputs, _, _ = state[f"up{i}.weight"].shape
-            self.add_module(f"up{i}", nn.ConvTranspose2d(inputs, outputs, 4, 2, 1))
+            self.add_module(f"up{i}", nn.ConvTranspose2d(inputs, outputs, 4, 2, 1, output_padding=1))
         self.load_state_dict(state)
         self.eval()
 
@@ -44,8 +47,12 @@ class Generator(nn.Module):
             levels.append(x if i in (1, self.depth) else instance_norm(x))
         x = levels[self.depth]
         for i in range(self.depth, 1, -1):
-            x = torch.cat([instance_norm(getattr(self, f"up{i}")(torch.relu(x))), levels[i - 1]], 1)
-        return torch.tanh(self.up1(torch.relu(x)))
+            x = torch.cat([instance_norm(self.enlarge(i, x, levels[i - 1])), levels[i - 1]], 1)
+        return torch.tanh(self.enlarge(1, x, inputs))
+
+    def enlarge(self, level, x, skip):
+        """Doubles the size. The additional row and column remain only where `skip` has an odd side."""
+        return getattr(self, f"up{level}")(torch.relu(x)).narrow(2, 0, skip.shape[2]).narrow(3, 0, skip.shape[3])
 
 
 def load(folder):

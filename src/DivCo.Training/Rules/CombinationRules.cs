@@ -132,8 +132,9 @@ internal static class CombinationRules
             let contrasted = trial.HasNegatives ? ((conditions - 1) / Math.Max(1, trial.ContrastEvery)) + 1 : 0
             let images = (2 * conditions) + (contrasted * (1 + (trial.Negatives / Math.Max(1, trial.Shards.Negatives))))
             let model = trial.Model
+            let values = (long)Math.Max(model.Channels, model.InputChannels) * ImageSize.Of(model.ImageSize).Pixels
             let most = Math.Min(
-                int.MaxValue / Math.Max(1, (long)model.Channels * model.ImageSize * model.ImageSize),
+                int.MaxValue / Math.Max(1, values),
                 MaxShardFeatures / Math.Max(1, Math.Max(model.LatentDim, model.FeatureDim))
             )
             where images > most && !TrialRules.Check(new SweepSpec { Trial = trial }).Any()

@@ -74,10 +74,13 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     /// </summary>
     internal static object? LoadSize(SweepSpec spec) =>
         AllMatch(spec, set => set.Name == ImageFolder)
-        && new FieldValues(spec).Integers("model.image_size").ToList() is [var size]
-        && size is > 0 and <= 512
-            ? (int)(HasClasses(spec) ? size : size + (size / 8))
+        && new FieldValues(spec).Corners.Select(trial => ImageSize.Of(trial.Model.ImageSize)).Distinct().ToList()
+            is [{ Longer: > 0 and <= 1024 } size]
+            ? Enlarge(size, eighths: HasClasses(spec) ? 0 : 1).ToValue()
             : null;
+
+    private static ImageSize Enlarge(ImageSize size, int eighths) =>
+        new(size.Height + (eighths * size.Height / 8), size.Width + (eighths * size.Width / 8));
 
     private static bool AllMatch(SweepSpec spec, Func<KnownDataset, bool> such) =>
         new FieldValues(spec).Texts("dataset.name").ToList() is { Count: > 0 } names
@@ -88,7 +91,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
 }
 
 /// <summary>Size and channels of a data set's images, with the reasons that error messages give.</summary>
-public sealed record DatasetForm(int Size, string WhySize, int Channels, string WhyChannels);
+public sealed record DatasetForm(ImageSize Size, string WhySize, int Channels, string WhyChannels);
 
 /// <summary>Checks that the fields of <c>dataset</c> match the data set, the model and the task, for all values that the search can draw.</summary>
 internal static class DatasetRules
@@ -99,8 +102,9 @@ internal static class DatasetRules
         new[]
         {
             CheckTask(space),
-            CheckForm(space, "model.image_size", form => (form.Size, form.WhySize)),
-            CheckForm(space, "model.channels", form => (form.Channels, form.WhyChannels)),
+            CheckForm(space, "model.image_size", form => (form.Size.Setting, form.WhySize)),
+            CheckForm(space, "model.channels", form => ($"{form.Channels}", form.WhyChannels)),
+            CheckForm(space, "model.input_channels", form => ($"{form.Channels}", form.WhyChannels)),
             CheckPath(space),
             CheckUse(space, "dataset.path", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.load_size", set => set.Name == KnownDataset.ImageFolder),
@@ -136,14 +140,20 @@ internal static class DatasetRules
             _ => "labelled images",
         };
 
-    private static Violation? CheckForm(FieldValues space, string path, Func<DatasetForm, (int Only, string Why)> of) =>
+    private static Violation? CheckForm(
+        FieldValues space,
+        string path,
+        Func<DatasetForm, (string Only, string Why)> of
+    ) =>
         (
             from trial in space.Corners
             let set = KnownDataset.Of(trial)
             where set?.Form is not null
             let need = of(set.Form!)
-            let value = (int)ParameterPath.Get(trial, path)!
-            where value != need.Only && TrialFields.Get(path).Rule.Allows(Value.ForNumber(value))
+            let given = ParameterPath.Get(trial, path)
+            where given is not null && TrialRules.FindError(path, TrialRules.AsValue(given)) is null
+            let value = given is Value size ? ImageSize.Of(size).Setting : $"{given}"
+            where value != need.Only
             select new Violation(space.FieldOf(path), $"{value} does not fit {set.Name}: {need.Why}; use {need.Only}")
         ).FirstOrDefault();
 
@@ -170,12 +180,12 @@ internal static class DatasetRules
     private static Violation? CheckLoadSize(FieldValues space) =>
         (
             from trial in space.Corners
-            let load = trial.Dataset.LoadSize
-            let size = trial.Model.ImageSize
-            where trial.Dataset.HasLoadSize && load < size
+            let load = ImageSize.Of(trial.Dataset.LoadSize)
+            let size = ImageSize.Of(trial.Model.ImageSize)
+            where load != default && !load.Covers(size)
             select new Violation(
                 space.FieldOf("dataset.load_size"),
-                $"{load} is less than model.image_size {size}, to which the resized images are cropped; use at least {size}"
+                $"{load.Setting} is less than model.image_size {size.Setting}, to which the resized images are cropped; use at least {size.Setting}"
             )
         ).FirstOrDefault();
 

@@ -41,6 +41,12 @@ internal static class FieldConditions
         "belongs to task paired; remove it"
     );
 
+    public static readonly FieldCondition PairInputs = Pairs with
+    {
+        Error =
+            "belongs to task paired; task unpaired translates in both directions, so both domains have model.channels: remove it",
+    };
+
     public static readonly FieldCondition ImageEncoder = new(
         "with the contrastive term and built-in networks of tasks paired and unpaired",
         trial => trial.Task is Tasks.Paired or Tasks.Unpaired && HasOurNetworks(trial) && HasContrastiveTerm(trial),

@@ -32,11 +32,12 @@ public abstract record FieldRule
             };
     }
 
-    public sealed record Numbers(params double[] Members) : FieldRule
+    /// <summary>An <see cref="ImageSize"/>.</summary>
+    public sealed record Size(int Max) : FieldRule
     {
-        public override string Allowed => $"one of {string.Join(", ", Members)}";
+        public override string Allowed => $"a whole number or [height, width], each from 1 to {Max}";
 
-        public override bool Allows(Value value) => Members.Contains(value.NumberValue);
+        public override bool Allows(Value value) => ImageSize.Of(value).Longer is > 0 and var side && side <= Max;
     }
 
     public sealed record Names(params string[] Members) : FieldRule
@@ -134,14 +135,17 @@ internal static class TrialRules
             Value.KindOneofCase.StringValue => $"'{Violation.Shorten(value.StringValue)}'",
             Value.KindOneofCase.NumberValue => $"{value.NumberValue}",
             Value.KindOneofCase.BoolValue => value.BoolValue ? "true" : "false",
+            Value.KindOneofCase.ListValue when value.ListValue.Values is [var first, var second] =>
+                $"[{Show(first)}, {Show(second)}]",
             Value.KindOneofCase.ListValue => "a list",
             Value.KindOneofCase.StructValue => "a mapping",
             _ => "nothing (null)",
         };
 
-    private static Value AsValue(object value) =>
+    internal static Value AsValue(object value) =>
         value switch
         {
+            Value any => any,
             string text => Value.ForString(text),
             bool truth => Value.ForBool(truth),
             int number => Value.ForNumber(number),

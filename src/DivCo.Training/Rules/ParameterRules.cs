@@ -97,6 +97,10 @@ internal static class ParameterRules
             {
                 yield return new($"{key}.values[{i}]", rule);
             }
+            else if (values[i].ListValue is not null)
+            {
+                yield return new($"{key}.values[{i}]", $"a list can't be searched; set it in trial.{path}");
+            }
             else if (!seen.Add(values[i]))
             {
                 yield return new($"{key}.values[{i}]", $"{TrialRules.Show(values[i])} is listed twice; remove one");

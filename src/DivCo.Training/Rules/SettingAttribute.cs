@@ -1,5 +1,7 @@
 using System.Reflection;
 using System.Text.Json;
+using DivCo.Protocol;
+using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Training.Rules;
 
@@ -26,8 +28,8 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
 
     public double Below { get; init; } = double.NaN;
 
-    /// <summary>The allowed names or numbers. Without them, an enum allows its members in snake case, and a text is a path.</summary>
-    public object[]? Values { get; init; }
+    /// <summary>The allowed names. Without them, an enum allows its members in snake case, and a text is a path.</summary>
+    public string[]? Values { get; init; }
 
     /// <summary>Name of a static property with the <see cref="FieldRule"/>, if the allowed values aren't constants.</summary>
     public string? RuleFrom { get; init; }
@@ -68,7 +70,12 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
         var owner = member as Type ?? member.DeclaringType!;
         var declared = (member as PropertyInfo)?.PropertyType ?? Type;
         declared = Nullable.GetUnderlyingType(declared) ?? declared;
-        var type = declared.IsEnum ? typeof(string) : declared;
+        var type = declared switch
+        {
+            { IsEnum: true } => typeof(string),
+            _ when declared == typeof(ImageSize) => typeof(Value),
+            _ => declared,
+        };
         return new(path, Find<FieldRule>(owner, RuleFrom) ?? CreateRule(declared), help)
         {
             Type = type,
@@ -82,13 +89,13 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
     private FieldRule CreateRule(Type type) =>
         Values switch
         {
-            [string, ..] => new FieldRule.Names([.. Values.Cast<string>()]),
-            [_, ..] => new FieldRule.Numbers([.. Values.Select(Convert.ToDouble)]),
+            not null => new FieldRule.Names(Values),
             _ when type.IsEnum => new FieldRule.Names([
                 .. Enum.GetNames(type).Select(JsonNamingPolicy.SnakeCaseLower.ConvertName),
             ]),
             _ when type == typeof(bool) => new FieldRule.Truth(),
             _ when type == typeof(string) => new FieldRule.Path(),
+            _ when type == typeof(ImageSize) => new FieldRule.Size((int)Max),
             _ => CreateRange(),
         };
 
@@ -110,7 +117,13 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
             _ => null,
         };
 
-        object? Typed(object? value) => value is null ? null : Convert.ChangeType(value, type);
+        object? Typed(object? value) =>
+            value switch
+            {
+                null => null,
+                int number when type == typeof(Value) => Value.ForNumber(number),
+                _ => Convert.ChangeType(value, type),
+            };
     }
 
     private T? Find<T>(Type owner, string? name)

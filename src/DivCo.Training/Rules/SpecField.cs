@@ -16,7 +16,7 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     /// <summary>Decides which trials use the field. Null if all of them do.</summary>
     public FieldCondition? When { get; init; }
 
-    /// <summary>Type of a trial's field in trial.proto: string, bool, int, ulong or double. Null for other fields.</summary>
+    /// <summary>Type of a trial's field in trial.proto: string, bool, int, ulong, double or Value. Null for other fields.</summary>
     public Type? Type { get; init; }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -59,7 +60,7 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// </summary>
     public virtual IReadOnlyList<int> PictureConditions => [.. EvenlySpread(Conditions, LargestPicture)];
 
-    /// <summary>Returns a condition as an image, [C, H, W] in [-1, 1], like generated images. Null if conditions aren't images.</summary>
+    /// <summary>Returns a condition as an image, [input channels, H, W] in [-1, 1]. Null if conditions aren't images.</summary>
     public virtual Tensor? ConditionImage(int condition) => null;
 
     public abstract int LatentDim { get; }
@@ -72,7 +73,7 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// continues.
     /// </param>
     /// <param name="latents">[latents, latent dim].</param>
-    /// <param name="input">An image that replaces the condition's own, [1, C, H, W]. See <see cref="SizeMultiple"/> for its size.</param>
+    /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="InputSides"/> for its size.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
     public abstract Tensor Generate(
         IReadOnlyList<FlatTensors> state,
@@ -81,8 +82,8 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
         Tensor? input = null
     );
 
-    /// <summary>The generator takes inputs whose height and width are multiples of this number. Null if it only takes the size of the training.</summary>
-    public virtual int? SizeMultiple => null;
+    /// <summary>The heights and widths of inputs that suit the generator. Null if it only takes the size of the training.</summary>
+    public virtual (int Least, int Multiple)? InputSides => null;
 
     /// <summary>Returns the latent that gives a condition's images the look of an image. Null if the task has no encoder for that.</summary>
     /// <param name="image">[1, C, H, W], in the size of the training.</param>
@@ -91,11 +92,25 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
 
     public abstract void Dispose();
 
-    /// <summary>Returns an image for each latent. If latents have no elements, all images are equal, so only one is generated.</summary>
-    protected static Tensor GenerateEachOnce(Tensor latents, Func<Tensor, Tensor> generate) =>
-        latents.shape[1] > 0
-            ? generate(latents)
-            : LatentRows.Repeat(generate(latents.narrow(0, 0, 1)), latents.shape[0]);
+    /// <summary>
+    /// Returns an image for each latent. Large images take several calls. If latents have no elements, all images are equal, so only one is generated.
+    /// </summary>
+    protected static Tensor GenerateInCalls(ModelConfig model, Tensor latents, Func<Tensor, Tensor> generate)
+    {
+        var (rows, perCall) = (latents.shape[0], model.CountRowsPerCall((int)latents.shape[0]));
+        if (latents.shape[1] == 0)
+        {
+            return LatentRows.Repeat(generate(latents.narrow(0, 0, 1)), rows);
+        }
+
+        return perCall == rows ? generate(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
+
+        Tensor Call(Tensor part)
+        {
+            using var scope = NewDisposeScope();
+            return generate(part).MoveToOuterDisposeScope();
+        }
+    }
 
     /// <summary>Selects up to <paramref name="most"/> of <paramref name="count"/> conditions at equal distances, starting with the first.</summary>
     protected static IEnumerable<int> EvenlySpread(int count, int most) =>

@@ -21,8 +21,10 @@ internal static class TaskCatalog
 
     /// <summary>Creates a task whose tensors are all zero, for a caller that overwrites them.</summary>
     /// <inheritdoc cref="Create" path="/exception"/>
-    public static GanTask CreateBlank(TrainingConfig config, Dataset dataset, ComputeDevice device) =>
-        config.Task switch
+    public static GanTask CreateBlank(TrainingConfig config, Dataset dataset, ComputeDevice device)
+    {
+        CheckImages(config.Model, dataset);
+        return config.Task switch
         {
             TaskNames.ClassConditional => new ClassConditionalTask(
                 config,
@@ -40,4 +42,20 @@ internal static class TaskCatalog
                 $"trial.task: unknown task \"{config.Task}\"; use {TaskNames.ClassConditional}, {TaskNames.Paired} or {TaskNames.Unpaired}."
             ),
         };
+    }
+
+    private static void CheckImages(ModelConfig model, Dataset dataset)
+    {
+        var inputChannels = (dataset as ImagePairs)?.InputChannels ?? model.InputChannels;
+        if (
+            (dataset.ImageSize, dataset.Channels, inputChannels)
+            != (model.ImageSize, model.Channels, model.InputChannels)
+        )
+        {
+            throw new TrainingConfigException(
+                $"trial.model: image_size {model.ImageSize.Setting}, channels {model.Channels} and input_channels {model.InputChannels} don't match data set {dataset.Name}, "
+                    + $"which was opened with {dataset.ImageSize.Setting}, {dataset.Channels} and {inputChannels}; use the same values for both."
+            );
+        }
+    }
 }

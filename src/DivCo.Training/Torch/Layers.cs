@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -281,11 +282,13 @@ internal static class Layers
 
     /// <summary>Applies a transposed convolution that doubles the size.</summary>
     /// <param name="kernel">The kernel's height and width, 4 or 3.</param>
+    /// <param name="size">Size of the result for kernel 4. An odd side is one pixel longer than twice the input's.</param>
     public static Tensor ConvolveTransposed(
         IReadOnlyDictionary<string, Tensor> parameters,
         string layer,
         Tensor x,
-        int kernel = 4
+        int kernel = 4,
+        ImageSize size = default
     ) =>
         functional.conv_transpose2d(
             x,
@@ -293,7 +296,7 @@ internal static class Layers
             parameters[$"{layer}.bias"],
             [2, 2],
             [1, 1],
-            kernel == 3 ? [1, 1] : null
+            kernel == 3 ? [1, 1] : [size.Height % 2, size.Width % 2]
         );
 
     public static Tensor Linear(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>
@@ -309,6 +312,23 @@ internal static class Layers
 
     /// <summary>Divides images into squares with the given side, and returns the mean of each square.</summary>
     public static Tensor Pool(Tensor x, long side) => functional.avg_pool2d(x, [side, side], [side, side]);
+
+    /// <summary>
+    /// Returns the mean of each cell of a grid over images, [rows, C, cells, cells]. Cells overlap if their number doesn't divide a side. Unlike
+    /// libtorch's adaptive pooling, this has a deterministic gradient on GPUs.
+    /// </summary>
+    public static Tensor PoolToGrid(Tensor x, long cells)
+    {
+        var sides = x.shape[2..];
+        return functional.avg_pool2d(
+            x,
+            Array.ConvertAll(sides, side => (side / cells) + (side % cells)),
+            Array.ConvertAll(sides, side => side / cells)
+        );
+    }
+
+    /// <summary>Returns height and width of images, [rows, C, H, W].</summary>
+    public static ImageSize SizeOf(Tensor x) => new((int)x.shape[2], (int)x.shape[3]);
 
     /// <summary>Normalises each image by the mean and biased variance of all its channels, then applies a scale and a bias per channel.</summary>
     public static Tensor LayerNorm(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x)

@@ -79,7 +79,7 @@ def _built_in(folder, facts):
     if facts["task"] == "class_conditional":
         return {"generator.onnx": (network, {"latents": latents, "labels": torch.tensor(0)})}
 
-    image = torch.zeros(facts["input_channels"], facts["image_size"], facts["image_size"])
+    image = torch.zeros(facts["input_channels"], *facts["image_size"])
     inputs = {"image": image, "latents": latents}
     if facts["task"] == "unpaired":
         return {

@@ -216,7 +216,7 @@ public sealed class SweepFileTests
         "f:17:12: error: trial.model:",
         "mapping",
         "'32'",
-        "image_size"
+        "divco explain trial.model"
     )]
     [InlineData(
         "    model: {width: 32}",

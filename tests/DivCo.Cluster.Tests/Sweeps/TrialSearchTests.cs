@@ -27,14 +27,14 @@ public sealed class TrialSearchTests
     public void Every_data_set_that_can_be_drawn_is_known_beforehand()
     {
         var spec = Specs.Random();
-        spec.Trial.Model.ClearImageSize();
+        spec.Trial.Model.ImageSize = null;
         spec.Parameters["model.image_size"] = new ParameterSpec
         {
             Values = { Value.ForNumber(32), Value.ForNumber(64) },
         };
         Assert.Equal(
             [("modes", 32, 1), ("modes", 64, 1)],
-            SweepDatasets.List(spec, dataRoot: null).Select(set => (set.Name, set.ImageSize, set.Channels))
+            SweepDatasets.List(spec, dataRoot: null).Select(set => (set.Name, set.ImageSize.Height, set.Channels))
         );
     }
 

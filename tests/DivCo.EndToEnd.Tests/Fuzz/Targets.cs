@@ -1,6 +1,7 @@
 using DivCo.Protocol.Exchange.V1;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Health.V1;
 
 namespace DivCo.EndToEnd.Tests.Fuzz;
@@ -100,7 +101,7 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
                 Task = "class_conditional",
                 Objective = "divco",
                 Dataset = new DatasetSpec { Name = "modes" },
-                Model = new ModelSpec { Width = 4, ImageSize = 32 },
+                Model = new ModelSpec { Width = 4, ImageSize = Value.ForNumber(32) },
                 BatchSize = 8,
                 Negatives = 4,
                 Steps = 0,

@@ -4,6 +4,7 @@ using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 using DivCo.Protocol.Exchange.V1;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Grpc.Net.Client;
 
@@ -149,7 +150,7 @@ public sealed class LoopbackTests
                 Task = "class_conditional",
                 Objective = "divco",
                 Dataset = new DatasetSpec { Name = "image-folder", Path = images },
-                Model = new ModelSpec { Width = 4, ImageSize = 32 },
+                Model = new ModelSpec { Width = 4, ImageSize = Value.ForNumber(32) },
                 BatchSize = 8,
                 Negatives = 4,
                 Steps = 4,

@@ -1,5 +1,6 @@
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests.Rules;
 
@@ -25,7 +26,7 @@ public sealed class DatasetRulesTests
             {
                 Name = "modes",
                 Path = "/data",
-                LoadSize = 40,
+                LoadSize = Value.ForNumber(40),
                 Flip = true,
             }
         );
@@ -54,8 +55,14 @@ public sealed class DatasetRulesTests
         var spec = Spec(new DatasetSpec { Name = "image-folder", Path = "flowers" });
         Assert.Empty(SweepSpecRules.Check(spec));
         var complete = SweepDefaults.Apply(spec).Trial;
-        Assert.Equal((3, 32, false), (complete.Model.Channels, complete.Dataset.LoadSize, complete.Dataset.Flip));
-        (spec.Trial.Dataset.LoadSize, spec.Trial.Model) = (32, new ModelSpec { ImageSize = 64 });
+        Assert.Equal(
+            (3, 32, false),
+            (complete.Model.Channels, (int)complete.Dataset.LoadSize.NumberValue, complete.Dataset.Flip)
+        );
+        (spec.Trial.Dataset.LoadSize, spec.Trial.Model) = (
+            Value.ForNumber(32),
+            new ModelSpec { ImageSize = Value.ForNumber(64) }
+        );
         Assert.Mentions(
             string.Join('\n', Violations(spec)),
             "trial.dataset.load_size:",
@@ -75,7 +82,7 @@ public sealed class DatasetRulesTests
             new Metric { Name = "mode_coverage" }
         );
         Assert.Empty(SweepSpecRules.Check(spec));
-        spec.Trial.Model = new ModelSpec { ImageSize = 64 };
+        spec.Trial.Model = new ModelSpec { ImageSize = Value.ForNumber(64) };
         Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.image_size:", "64", "fills", "32");
     }
 

@@ -30,6 +30,7 @@ public sealed class SweepDefaultsTests
                 "model.discriminator",
                 "model.encoder",
                 "model.generator",
+                "model.input_channels",
                 "optimizer.decay_from",
                 "origin",
                 "reconstruction",

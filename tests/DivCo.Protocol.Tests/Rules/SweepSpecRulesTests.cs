@@ -111,9 +111,9 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"trial": {"optimizer": {"lr": 0}}}""", "trial.optimizer.lr", "above 0")]
     [InlineData("""{"trial": {"optimizer": {"beta2": 1}}}""", "trial.optimizer.beta2", "below 1")]
     [InlineData(
-        """{"trial": {"dataset": {"name": "modes"}, "model": {"imageSize": 48}}}""",
+        """{"trial": {"dataset": {"name": "modes"}, "model": {"imageSize": 1025}}}""",
         "trial.model.image_size",
-        "32, 64, 128, 256"
+        "1024"
     )]
     [InlineData("""{"trial": {"model": {"imageSize": 64}}}""", "trial.model.image_size", "fashion-mnist")]
     [InlineData("""{"trial": {"model": {"channels": 3}}}""", "trial.model.channels", "fashion-mnist")]

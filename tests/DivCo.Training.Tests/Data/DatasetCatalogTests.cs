@@ -76,7 +76,7 @@ public sealed class DatasetCatalogTests
 
         public override int Channels => 3;
 
-        public override int ImageSize => 1000;
+        public override ImageSize ImageSize => 1000;
 
         public override string Sha256 => "";
 

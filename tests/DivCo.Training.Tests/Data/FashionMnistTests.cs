@@ -19,7 +19,7 @@ public sealed class FashionMnistTests
         byte[] labels = Decompressed(LabelsFile);
         Assert.Equal(
             (60_000, 10, 1, 32, 1024),
-            (dataset.Count, dataset.Classes, dataset.Channels, dataset.ImageSize, dataset.ImageLength)
+            (dataset.Count, dataset.Classes, dataset.Channels, dataset.ImageSize.Height, dataset.ImageLength)
         );
         Assert.Equal((60_000, 28, 28), (Int32(images, 4), Int32(images, 8), Int32(images, 12)));
         float[] image = new float[1024];

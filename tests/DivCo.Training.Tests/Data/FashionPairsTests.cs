@@ -15,7 +15,7 @@ public sealed class FashionPairsTests
     {
         var photographs = Fashion(split);
         var pairs = (ImagePairs)DatasetCatalog.Open("edges-to-fashion", split, Size, 1, DataRoot.OfFashionMnist());
-        Assert.Equal((count, 1, 1, Size), (pairs.Count, pairs.Channels, pairs.InputChannels, pairs.ImageSize));
+        Assert.Equal((count, 1, 1, Size), (pairs.Count, pairs.Channels, pairs.InputChannels, pairs.ImageSize.Height));
         var shoesAndBags = Enumerable
             .Range(0, photographs.Count)
             .Where(i => photographs.ClassNames[photographs.Label(i)] is "sandal" or "sneaker" or "bag" or "ankle boot")

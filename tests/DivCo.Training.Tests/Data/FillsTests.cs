@@ -14,7 +14,7 @@ public sealed class FillsTests
     public void A_pair_is_the_outline_of_one_of_four_shapes_and_the_same_shape_filled_evenly()
     {
         var fills = Open(Split.Train);
-        Assert.Equal((4_000, 1, 1, Size), (fills.Count, fills.Channels, fills.InputChannels, fills.ImageSize));
+        Assert.Equal((4_000, 1, 1, Size), (fills.Count, fills.Channels, fills.InputChannels, fills.ImageSize.Height));
         Assert.Equal(400, Open(Split.Test).Count);
         var seen = new HashSet<string>();
         for (var pair = 0; pair < 60; pair++)

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 
@@ -55,7 +56,7 @@ public sealed class EvaluationPlanTests
 
         public override int Channels => 1;
 
-        public override int ImageSize => 32;
+        public override ImageSize ImageSize => 32;
 
         public override string Sha256 => "";
 

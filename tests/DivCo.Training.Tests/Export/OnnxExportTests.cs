@@ -22,7 +22,7 @@ public sealed class OnnxExportTests : IDisposable
         import runpy, sys, numpy, onnxruntime
         sys.argv = ["divco.onnx", "."]
         latents = numpy.fromfile("latents.bin", "float32").reshape({{Count}}, -1)
-        image = numpy.fromfile("image.bin", "float32").reshape(1, -1, 32, 32).repeat({{Count}}, 0)
+        image = numpy.fromfile("image.bin", "float32").reshape(1, -1, *numpy.fromfile("size.bin", "float32").astype(int)).repeat({{Count}}, 0)
         labels = numpy.full({{Count}}, 2)
 
         def check(file, **inputs):
@@ -89,6 +89,32 @@ public sealed class OnnxExportTests : IDisposable
             Convert,
             $"""check("{file}", image=image, latents=latents)""",
             $"""assert size_for("{file}", 8, 52) == (8, 52)""",
+            ModelCardCode()
+        );
+    }
+
+    [Theory]
+    [InlineData("classes", 21, 38)]
+    [InlineData("BicycleGAN", 45, 26)]
+    [InlineData("domains", 20, 36)]
+    public void Rectangles_with_other_channels_are_the_same_in_PyTorch_and_in_ONNX(string trial, int height, int width)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(height, width));
+        Export(config, data);
+        var (file, inputs) = trial switch
+        {
+            "classes" => ("generator.onnx", "latents=latents, labels=labels"),
+            "BicycleGAN" => ("generator.onnx", "image=image, latents=latents"),
+            _ => ("a_to_b.onnx", "image=image, latents=latents"),
+        };
+        Run(
+            "import torch",
+            $"""found = runpy.run_path("generator.py")["load"](".")(*map(torch.tensor, dict({inputs}).values())).detach()""",
+            """expected = numpy.fromfile("expected.bin", "float32")""",
+            "numpy.testing.assert_allclose(found.ravel(), expected, rtol=0, atol=min(1e-5, 1e-3 * abs(expected).max()))",
+            Convert,
+            $"""check("{file}", {inputs})""",
+            trial == "classes" ? "" : $"""assert size_for("{file}", 36, 100) == (36, 100)""",
             ModelCardCode()
         );
     }
@@ -189,7 +215,8 @@ public sealed class OnnxExportTests : IDisposable
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(condition, Count);
         Write("latents.bin", latents);
-        Write("image.bin", generator.ConditionImage(condition) ?? new float[32 * 32]);
+        Write("image.bin", generator.ConditionImage(condition) ?? new float[dataset.ImageLength]);
+        Write("size.bin", [dataset.ImageSize.Height, dataset.ImageSize.Width]);
         Write("expected.bin", generator.Generate(condition, Count, latents));
 
         void Write(string file, float[] values) =>

@@ -173,7 +173,10 @@ public sealed class PyTorchExportTests
     [InlineData(0, "no latents", "torch.empty(4, 0)")]
     public void The_model_card_asks_for_latents_only_if_there_are_some(int latents, string text, string code)
     {
-        var card = ModelCard.Create(new ExportedModel("paired", 5, "instance", 32, 1, 1, latents, null, null), []);
+        var card = ModelCard.Create(
+            new ExportedModel("paired", 5, "instance", [32, 32], 1, 1, latents, null, null),
+            []
+        );
         Assert.Contains(text, card, StringComparison.Ordinal);
         Assert.Contains(code, card, StringComparison.Ordinal);
         Assert.Equal(latents > 0, card.Contains("randn", StringComparison.Ordinal));

@@ -73,6 +73,22 @@ public sealed class GpuTrainingTests : NullGpuTest
     public void A_translation_equals_that_of_a_CPU_in_the_other_precisions(string trial, Precision precision) =>
         A_trial_has_the_losses_and_gradients_of_a_CPU(trial, precision);
 
+    [Theory]
+    [InlineData("classes")]
+    [InlineData("BicycleGAN")]
+    [InlineData("domains")]
+    [Trait("speed", "long")]
+    public void A_rectangle_has_the_losses_of_a_CPU_and_one_hash(string trial)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(28, 44), shards: 2);
+        config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };
+        var (expected, actual) = (Train(config, data, _ => ComputeDevice.Cpu), Train(config, data, Gpu));
+        Assert.All(expected.Losses, loss =>
+            Assert.Equal(loss.Value, actual.Losses[loss.Key], 1e-5 * Math.Max(1, Math.Abs(loss.Value)))
+        );
+        AssertOneHash(config, data, 2);
+    }
+
     [Fact]
     public void One_two_three_and_eight_GPUs_give_one_hash()
     {

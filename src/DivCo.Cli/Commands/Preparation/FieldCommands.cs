@@ -138,7 +138,6 @@ internal static class FieldCommands
         return $"parameters: {{{path}: {{{field.Rule switch
         {
             FieldRule.Names names => $"values: [{string.Join(", ", names.Members)}]",
-            FieldRule.Numbers numbers => $"values: [{string.Join(", ", numbers.Members)}]",
             FieldRule.Truth => "values: [true, false]",
             FieldRule.Range => $"distribution: {(isWhole ? "int_uniform" : "uniform")}, min: ..., max: ...",
             _ => "values: [...]",

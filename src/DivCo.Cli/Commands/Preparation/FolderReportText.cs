@@ -119,7 +119,7 @@ internal sealed class FolderReportText(TrialSpec trial)
 
     private string DescribeResizing(FolderReport report)
     {
-        var square = $"{trial.Model.ImageSize} x {trial.Model.ImageSize}";
+        var square = ImageSize.Of(trial.Model.ImageSize);
         if (report.Crop)
         {
             return $"the middle square of each is scaled to {square} (dataset.crop: none squeezes the whole image instead)";

@@ -24,6 +24,7 @@ internal static class ImageCheck
         "dataset.subfolders",
         "dataset.direction",
         "model.image_size",
+        "model.input_channels",
         "model.channels",
         "model.architecture",
         "batch_size",

@@ -69,8 +69,12 @@ internal static class EvaluateCommand
 
     private static void Evaluate(Inference inference, EvaluationSettings settings, bool isReal, Terminal terminal)
     {
-        var (checkpoint, size) = (inference.Checkpoint, inference.Checkpoint.Config.Model.ImageSize);
-        var runner = inference.FitIntoMemory((long)Evaluator.Rows * size * size, $"a batch of {Evaluator.Rows} images");
+        var (checkpoint, sizes) = (inference.Checkpoint, inference.Checkpoint.Config.Model);
+        var rows = sizes.CountRowsPerCall(Evaluator.Rows);
+        var runner = inference.FitIntoMemory(
+            (long)rows * sizes.ImageSize.Pixels,
+            $"a batch of {CountText.Format(rows, "image")}"
+        );
         terminal.WriteRemark("reading the images of the data set");
         var (training, test) = (checkpoint.OpenDataset(Split.Train), checkpoint.OpenDataset(Split.Test));
         using var evaluator = new Evaluator(settings, training, test, CacheFolder.Features, inference.Device, runner);

@@ -135,15 +135,19 @@ internal static class GenerateCommand
 
         // 2. Check that the largest image fits into memory.
         var (size, scales) = (generator.ImageSize, !generator.TakesAnySize || arguments.GetValue(Size) == "model");
-        var others = inputs?.Images.Where(image => image.Size is { } own && own != (size, size)).ToList() ?? [];
+        var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
+            ?? [];
         var runner =
             !scales && others.MaxBy(image => generator.CountPixels(image.Size!.Value)) is { Size: { } largest } input
                 ? inference.FitIntoMemory(
-                    Math.Max(generator.CountPixels(largest), size * size),
+                    Math.Max(generator.CountPixels(largest), size.Pixels),
                     $"{input.Path}, with {largest.Width} x {largest.Height} pixels,",
                     "make it smaller, or use --size model"
                 )
-                : inference.FitIntoMemory((long)generator.Rows * size * size, "a batch of images");
+                : inference.FitIntoMemory(
+                    (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
+                    "a batch of images"
+                );
         if (others.Count > 0)
         {
             terminal.WriteRemark(DescribeSizes(others.Count, generator, config, scales));
@@ -213,7 +217,7 @@ internal static class GenerateCommand
 
     private static string DescribeSizes(int inputs, ImageGenerator generator, TrainingConfig config, bool scales)
     {
-        var (counted, size) = (CountText.Format(inputs, "image"), $"{generator.ImageSize} x {generator.ImageSize}");
+        var (counted, size) = (CountText.Format(inputs, "image"), generator.ImageSize);
         if (!scales)
         {
             return $"translating {counted} at their own size, but the model was trained on {size}; to scale them as in training, use --size model";

@@ -90,8 +90,10 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         var sets = SweepDatasets
             .List(spec, options.DataRoot)
             .Take(SweepDatasets.MaxChecked)
-            .OrderBy(set => (set.LoadSize ?? set.ImageSize) - set.ImageSize)
-            .DistinctBy(set => (set.Name, set.Path, set.Kind, set.Channels, set.Path is null ? set.ImageSize : 0));
+            .OrderBy(set => (set.LoadSize ?? set.ImageSize).Shorter - set.ImageSize.Shorter)
+            .DistinctBy(set =>
+                (set.Name, set.Path, set.Kind, set.Channels, set.InputChannels, set.Path is null ? set.ImageSize : 0)
+            );
         using var timeout = new CancellationTokenSource();
         var ended = timeout.Token;
         try

@@ -47,6 +47,7 @@ internal static class TrialAdoption
             {
                 selected.Fields[path] = value switch
                 {
+                    Value any => any,
                     string text => Value.ForString(text),
                     bool truth => Value.ForBool(truth),
                     _ => Value.ForNumber(Convert.ToDouble(value, provider: null)),

@@ -31,12 +31,19 @@ internal sealed class FolderSource : CachedSource
         (_root, _layout) = (root, FolderLayout.Read(root, request));
         _training = request.Split == Split.Train ? _layout : FindLayout(Split.Train) ?? _layout;
         _files = [.. _layout.Files];
-        var (kind, loadSize) = (request.Kind ?? DatasetKind.LabelledImages, request.LoadSize ?? request.ImageSize);
+        var (kind, loadSize) = (
+            request.Kind ?? DatasetKind.LabelledImages,
+            (request.LoadSize ?? request.ImageSize).Height
+        );
         var problem = request switch
         {
             { Channels: not (1 or 3) } => $"model.channels is {request.Channels}; allowed: 1, 3.",
-            _ when loadSize < request.ImageSize =>
-                $"dataset.load_size is {loadSize}, but images can't be smaller than model.image_size ({request.ImageSize}); set it to at least {request.ImageSize}.",
+            _ when request.InputChannels != request.Channels
+                    || (request.LoadSize ?? request.ImageSize) != loadSize
+                    || request.ImageSize.Height != request.ImageSize.Width =>
+                "folders can only be read as squares, with the same channels in both images of a pair.",
+            _ when loadSize < request.ImageSize.Height =>
+                $"dataset.load_size is {loadSize}, but images can't be smaller than model.image_size ({request.ImageSize.Setting}); set it to at least {request.ImageSize.Setting}.",
             _ when _files.Length > ImageLimits.MaxImages =>
                 $"dataset.path: {root.Path} has {_files.Length} images; use at most {ImageLimits.MaxImages}.",
             _ => null,
@@ -47,7 +54,7 @@ internal sealed class FolderSource : CachedSource
         }
 
         // Resize test images straight to the model's size. Cropping them as in training would cut off their borders.
-        loadSize = request.Split == Split.Test ? request.ImageSize : loadSize;
+        loadSize = request.Split == Split.Test ? request.ImageSize.Height : loadSize;
         var isPairs = kind == DatasetKind.ImagePairs;
         _form = new ImageForm(isPairs && _files[0].Target is null ? 2 : 1, request.Channels, loadSize, Crop: false);
         Description = PackDescription.For(

@@ -21,7 +21,7 @@ internal static class ImageFolder
     /// <inheritdoc cref="Find"/>
     public static long[] ConditionShape(DatasetRequest request) =>
         request.Kind == DatasetKind.ImagePairs
-            ? [request.Channels, request.ImageSize, request.ImageSize]
+            ? request.ImageSize.Shape(request.InputChannels)
             : [Find(request).Description.Names.Count];
 
     private static string RootOf(DatasetRequest request)

@@ -128,7 +128,7 @@ internal sealed class DataPack : IImageSource
             _ when channels != _request.Channels => $"has {channels} channels; set model.channels: {channels}",
             _ when Array.Exists(rows, row => (row.Height, row.Width) != (size, size)) =>
                 "has images that differ in size or aren't square, which this version of divco can't read",
-            _ when size < _request.ImageSize
+            _ when size < _request.ImageSize.Longer
                     || (size != (_request.LoadSize ?? _request.ImageSize) && !IsTestSize(size)) =>
                 $"has images of {size} x {size}, and packs aren't resized; {AdviseOn(size)}",
             _ => null,
@@ -138,7 +138,8 @@ internal sealed class DataPack : IImageSource
     private string AdviseOn(int size) =>
         size switch
         {
-            _ when _request.Split == Split.Test => $"write it with images of model.image_size, {_request.ImageSize}",
+            _ when _request.Split == Split.Test =>
+                $"write it with images of model.image_size, {_request.ImageSize.Setting}",
             < DatasetConfig.MinLoadSize or > DatasetConfig.MaxLoadSize =>
                 $"write it with a size from {DatasetConfig.MinLoadSize} to {DatasetConfig.MaxLoadSize}",
             _ => $"set dataset.load_size: {size}, and model.image_size to at most that",

@@ -1,4 +1,5 @@
 using System.Buffers;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Data.Packs;
 
@@ -40,7 +41,7 @@ internal sealed class PackedImages(
     /// <exception cref="DatasetException">Neither the pack nor its source has the sample any more.</exception>
     private void Copy(int number, Augmentation augmentation, Span<float> first, Span<float> second = default)
     {
-        var (load, size) = (index.Rows[number].Width, request.ImageSize);
+        var (load, size) = (index.Rows[number].Width, request.ImageSize.Height);
         var length = (int)index.Description.BytesOf(load, load);
         var buffer = ArrayPool<byte>.Shared.Rent(length);
         var levels = buffer.AsSpan(0, length);
@@ -95,7 +96,7 @@ internal sealed class PackedImages(
 
         public override int Channels => images.Request.Channels;
 
-        public override int ImageSize => images.Request.ImageSize;
+        public override ImageSize ImageSize => images.Request.ImageSize;
 
         public override string Sha256 => images.Facts.Sha256;
 
@@ -125,7 +126,7 @@ internal sealed class PackedImages(
 
         public override int InputChannels => Channels;
 
-        public override int ImageSize => images.Request.ImageSize;
+        public override ImageSize ImageSize => images.Request.ImageSize;
 
         public override string Sha256 => _isReversed ? images.Facts.ReversedSha256! : images.Facts.Sha256;
 
@@ -157,7 +158,7 @@ internal sealed class PackedImages(
 
         public override int Channels => images.Request.Channels;
 
-        public override int ImageSize => images.Request.ImageSize;
+        public override ImageSize ImageSize => images.Request.ImageSize;
 
         public override string Sha256 => images.Facts.Sha256;
 

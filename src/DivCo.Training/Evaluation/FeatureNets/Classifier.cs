@@ -1,4 +1,5 @@
 using System.Numerics;
+using DivCo.Protocol;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -43,7 +44,7 @@ internal sealed class Classifier(string name, double accuracy, ClassifierNetwork
 
 /// <summary>
 /// A small image classifier. It has 3 x 3 convolutions with ReLU, each followed by 2 x 2 max pooling, down to 4 x 4. Then come a linear layer with
-/// ReLU, whose 128 outputs are the features, and one logit for each class. Images larger than 64 x 64 are first averaged down to that size.
+/// ReLU, whose 128 outputs are the features, and one logit for each class. Images are first scaled to a square of 8, 16, 32 or 64 pixels.
 /// </summary>
 internal sealed class ClassifierNetwork
 {
@@ -58,9 +59,9 @@ internal sealed class ClassifierNetwork
     private readonly long[] _channels;
     private readonly int _size;
 
-    public ClassifierNetwork(int channels, int imageSize, int classes)
+    public ClassifierNetwork(int channels, ImageSize imageSize, int classes)
     {
-        _size = Math.Min(imageSize, MaxSize);
+        _size = SideFor(imageSize);
         var stages = BitOperations.Log2((uint)(_size / InnerSize));
         _channels =
         [
@@ -78,6 +79,10 @@ internal sealed class ClassifierNetwork
 
     private IEnumerable<int> Stages => Enumerable.Range(1, _channels.Length - 1);
 
+    /// <summary>Returns the side of the square to which images are scaled.</summary>
+    public static int SideFor(ImageSize size) =>
+        Math.Clamp((int)BitOperations.RoundUpToPowerOf2((uint)size.Longer), 2 * InnerSize, MaxSize);
+
     /// <summary>Computes the activations and features of images.</summary>
     /// <param name="images">[images, C, H, W] in [-1, 1].</param>
     /// <returns>The output of each convolution's ReLU, [images, channels, height, width], and the features, [images, 128].</returns>
@@ -87,7 +92,7 @@ internal sealed class ClassifierNetwork
     )
     {
         var layers = new List<Tensor>();
-        var x = images.shape[2] == _size ? images : functional.adaptive_avg_pool2d(images, _size);
+        var x = Layers.SizeOf(images) == _size ? images : functional.adaptive_avg_pool2d(images, _size);
         foreach (var stage in Stages)
         {
             var name = Convolution(stage);

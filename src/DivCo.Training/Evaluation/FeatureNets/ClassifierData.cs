@@ -1,4 +1,6 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
+using DivCo.Training.Export;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 
@@ -23,9 +25,13 @@ internal abstract class ClassifierData(Dataset dataset)
 
     public int Channels => dataset.Channels;
 
-    public int ImageSize => dataset.ImageSize;
+    /// <summary>Size of the copied images. Rectangles and large images are scaled to the classifier's square, so they can be turned and batched.</summary>
+    public ImageSize ImageSize =>
+        dataset.ImageSize is { Longer: <= 256 } size && size.Height == size.Width
+            ? size
+            : ClassifierNetwork.SideFor(dataset.ImageSize);
 
-    public int ImageLength => dataset.ImageLength;
+    public int ImageLength => Channels * ImageSize.Pixels;
 
     public abstract int Label(int index);
 
@@ -33,6 +39,13 @@ internal abstract class ClassifierData(Dataset dataset)
 
     public static ClassifierData Create(Dataset dataset) =>
         dataset is LabelledImages { Classes: > 1 } labelled ? new ByClass(labelled) : new ByTurn(dataset);
+
+    private void CopyScaled(Action<float[]> copy, Span<float> chw)
+    {
+        var image = new float[dataset.ImageLength];
+        copy(image);
+        AreaResize.Apply(image, dataset.ImageSize, ImageSize).CopyTo(chw);
+    }
 
     private sealed class ByClass(LabelledImages images) : ClassifierData(images)
     {
@@ -44,7 +57,8 @@ internal abstract class ClassifierData(Dataset dataset)
 
         public override int Label(int index) => images.Label(index);
 
-        public override void Copy(int index, Span<float> chw) => images.CopyImage(index, chw);
+        public override void Copy(int index, Span<float> chw) =>
+            CopyScaled(image => images.CopyImage(index, image), chw);
     }
 
     private sealed class ByTurn(Dataset dataset) : ClassifierData(dataset)
@@ -63,8 +77,8 @@ internal abstract class ClassifierData(Dataset dataset)
 
         public override void Copy(int index, Span<float> chw)
         {
-            _images.Copy(index / Turns, chw);
-            var (size, turned) = (ImageSize, new float[ImageSize * ImageSize]);
+            CopyScaled(image => _images.Copy(index / Turns, image), chw);
+            var (size, turned) = (ImageSize.Width, new float[ImageSize.Pixels]);
             for (var turn = 0; turn < index % Turns; turn++)
             {
                 for (var plane = chw; !plane.IsEmpty; plane = plane[turned.Length..])

@@ -160,7 +160,7 @@ internal static class ClassifierTraining
         ComputeDevice device
     )
     {
-        var images = new HostTensor<float>(indices.Length, data.Channels, data.ImageSize, data.ImageSize);
+        var images = new HostTensor<float>([indices.Length, .. data.ImageSize.Shape(data.Channels)]);
         var labels = new HostTensor<long>(indices.Length);
         var values = images.Values;
         var classes = labels.Values;

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using DivCo.Protocol;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -23,15 +24,21 @@ internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
     /// <summary>Opens a file, and tries the network on images of the given size.</summary>
     /// <param name="longest">The largest allowed length of a vector.</param>
     /// <exception cref="EvaluationException">The network can't be used. The message names the file, the problem and what to do.</exception>
-    public ExportedFeatures(string path, int channels, int imageSize, ComputeDevice device, int longest = int.MaxValue)
+    public ExportedFeatures(
+        string path,
+        int channels,
+        ImageSize imageSize,
+        ComputeDevice device,
+        int longest = int.MaxValue
+    )
     {
         try
         {
             using var file = File.OpenRead(path);
             _network = new ExportedNetwork(ExportedArchive.Read(path), "features", device);
             Name = $"exported network (file {Convert.ToHexStringLower(SHA256.HashData(file))[..12]})";
-            _channels = _network.Inputs is [[_, 3, ..]] ? 3 : channels;
-            CheckSignature([_channels, imageSize, imageSize]);
+            _channels = channels == 1 && _network.Inputs is [[_, 3, ..]] ? 3 : channels;
+            CheckSignature([_channels, imageSize.Height, imageSize.Width]);
             _parameters = InitialWeights.Create(_network.Parameters, seed: 0, device);
             _buffers = _network.Buffers.Length == 0 ? null : InitialWeights.Create(_network.Buffers, seed: 0, device);
             Length = MeasureLength(imageSize, device, longest);
@@ -92,13 +99,15 @@ internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
     }
 
     /// <summary>Returns the length of a vector. The file doesn't have it if the network takes images of any size.</summary>
-    private int MeasureLength(int imageSize, ComputeDevice device, int longest)
+    private int MeasureLength(ImageSize imageSize, ComputeDevice device, int longest)
     {
         const int rows = 3;
         using var scope = NewDisposeScope();
         try
         {
-            var shape = device.Evaluate(() => Features(device.Zeros([rows, _channels, imageSize, imageSize]))).shape;
+            var shape = device
+                .Evaluate(() => Features(device.Zeros([rows, _channels, imageSize.Height, imageSize.Width])))
+                .shape;
             return shape is [rows, var length] && length <= longest
                 ? (int)length
                 : throw new ExportedNetworkException(
@@ -108,7 +117,7 @@ internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
         catch (ExternalException e)
         {
             throw new ExportedNetworkException(
-                $"it fails on images of {imageSize} x {imageSize}: {ExportedNetworkException.Quote(e)}",
+                $"it fails on images of {imageSize}: {ExportedNetworkException.Quote(e)}",
                 e
             );
         }

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
 
@@ -21,11 +22,15 @@ internal sealed class EnergyDistance
     private const int LargestSize = 32;
 
     private readonly int _channels;
-    private readonly int _size;
+    private readonly ImageSize _size;
     private readonly List<Comparison> _comparisons;
 
     private EnergyDistance(Dataset training, List<Comparison> comparisons) =>
-        (_channels, _size, _comparisons) = (training.Channels, training.ImageSize, comparisons);
+        (_channels, _size, _comparisons) = (
+            training.Channels,
+            FixedSamples.SizeOf(training.Channels, training.ImageSize),
+            comparisons
+        );
 
     /// <summary>Reads the training images with which a task's samples will be compared. The same data set always gives the same images.</summary>
     /// <param name="conditions">Conditions of the samples, in order.</param>
@@ -44,11 +49,11 @@ internal sealed class EnergyDistance
     /// <param name="samples">Images from <see cref="FixedSamples.Generate"/>.</param>
     public double Compute(ReadOnlySpan<float> samples)
     {
-        var length = _channels * _size * _size;
+        var length = _channels * _size.Pixels;
         var images = new float[samples.Length / length][];
         for (var i = 0; i < images.Length; i++)
         {
-            images[i] = Shrink(samples.Slice(i * length, length), _channels, _size);
+            images[i] = Shrink(samples.Slice(i * length, length), _size);
         }
 
         var (distance, spread) = (0.0, 0.0);
@@ -62,42 +67,8 @@ internal sealed class EnergyDistance
         return spread > 0 ? distance / spread : distance;
     }
 
-    /// <summary>Scales an image larger than 32 x 32 down to that size, by averaging.</summary>
-    internal static float[] Shrink(ReadOnlySpan<float> image, int channels, int size)
-    {
-        if (size <= LargestSize)
-        {
-            return image.ToArray();
-        }
-
-        var small = new float[channels * LargestSize * LargestSize];
-        for (var i = 0; i < small.Length; i++)
-        {
-            var (plane, row, column) = (
-                i / (LargestSize * LargestSize),
-                i / LargestSize % LargestSize,
-                i % LargestSize
-            );
-            var (top, bottom) = (Begin(row), End(row));
-            var (left, right) = (Begin(column), End(column));
-            var sum = 0.0;
-            for (var y = top; y < bottom; y++)
-            {
-                foreach (var value in image.Slice((((plane * size) + y) * size) + left, right - left))
-                {
-                    sum += value;
-                }
-            }
-
-            small[i] = (float)(sum / ((bottom - top) * (right - left)));
-        }
-
-        return small;
-
-        int Begin(int pixel) => pixel * size / LargestSize;
-
-        int End(int pixel) => (((pixel + 1) * size) + LargestSize - 1) / LargestSize;
-    }
+    private static float[] Shrink(ReadOnlySpan<float> image, ImageSize size) =>
+        AreaResize.Apply(image, size, new(Math.Min(size.Height, LargestSize), Math.Min(size.Width, LargestSize)));
 
     /// <summary>Compares the samples of each class with training images of that class.</summary>
     private static List<Comparison> OfClasses(LabelledImages images, IReadOnlyList<int> conditions)
@@ -152,7 +123,8 @@ internal sealed class EnergyDistance
     /// <summary>Reads randomly chosen images. The seed is fixed, so the choice is always the same.</summary>
     private static float[][] Read(Dataset dataset, int count, CopyImage copy)
     {
-        var image = new float[dataset.ImageLength];
+        // Scale in the same two steps as the samples, so that both are equally blurred.
+        var (image, size) = (new float[dataset.ImageLength], FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize));
         return
         [
             .. RealImages
@@ -160,7 +132,7 @@ internal sealed class EnergyDistance
                 .Select(index =>
                 {
                     copy(index, image);
-                    return Shrink(image, dataset.Channels, dataset.ImageSize);
+                    return Shrink(AreaResize.Apply(image, dataset.ImageSize, size), size);
                 }),
         ];
     }

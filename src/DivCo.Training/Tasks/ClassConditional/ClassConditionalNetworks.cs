@@ -65,7 +65,6 @@ internal delegate (Tensor Logits, Tensor Trunk) LogitsForRows(Func<Tensor, Tenso
 internal sealed class ClassConditionalNetworks : IDisposable
 {
     /// <param name="type">The type of all tensors: float32 for training, float64 to check arithmetic.</param>
-    /// <exception cref="TrainingConfigException">The size or channels of the data set's images differ from the model's.</exception>
     public ClassConditionalNetworks(
         TrainingConfig config,
         DiversityTerms terms,
@@ -76,14 +75,6 @@ internal sealed class ClassConditionalNetworks : IDisposable
     {
         (Device, Type) = (device, type);
         var model = config.Model;
-        if (dataset.ImageSize != model.ImageSize || dataset.Channels != model.Channels)
-        {
-            throw new TrainingConfigException(
-                $"trial.model: image_size {model.ImageSize} and channels {model.Channels} don't match data set {dataset.Name}, "
-                    + $"which was opened with {dataset.ImageSize} and {dataset.Channels}; use the same values for both."
-            );
-        }
-
         Generator = model.Generator is { } generator
             ? new ExportedGenerator(generator, model, dataset.ConditionShape, device)
             : new Generator(model, dataset.Conditions);

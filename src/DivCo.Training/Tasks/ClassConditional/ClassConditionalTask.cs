@@ -111,7 +111,7 @@ internal sealed class ClassConditionalTask : GanTask
         var parameters = state.Single(tensors => tensors.Layout == generator.Parameters);
         var statistics = state.SingleOrDefault(tensors => tensors.Layout == generator.Statistics);
         var buffers = new CallBuffers(statistics, Result: null);
-        return GenerateEachOnce(latents, rows =>
+        return GenerateInCalls(_config.Model, latents, rows =>
                 generator.Forward(parameters.Constants, buffers, rows, LatentRows.Repeat(input, rows.shape[0]))
             )
             .MoveToOuterDisposeScope();
@@ -204,7 +204,7 @@ internal sealed class ClassConditionalTask : GanTask
         var (samples, first) = (_latents.Samples, Grid.SliceOf(shard) * _latents.Samples);
         var latents = _latents.Draw(_latents.RowsAt(step, shard), time, shard);
         var conditions = new HostTensor<float>([samples, .. _dataset.ConditionShape]);
-        var images = new HostTensor<float>(samples, _dataset.Channels, _dataset.ImageSize, _dataset.ImageSize);
+        var images = new HostTensor<float>([samples, .. _dataset.ImageSize.Shape(_dataset.Channels)]);
         var given = conditions.Values;
         var reals = images.Values;
         var indices = _sampler.Batch(time).Slice(first, samples);

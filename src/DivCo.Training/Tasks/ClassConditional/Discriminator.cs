@@ -8,8 +8,8 @@ using static TorchSharp.torch.nn;
 namespace DivCo.Training.Tasks.ClassConditional;
 
 /// <summary>
-/// The conditional DCGAN discriminator. Its input is the image with one-hot planes for the class. Convolutions halve the size down to 4 x 4. The
-/// result is called the trunk, and a last convolution turns it into one logit.
+/// The conditional DCGAN discriminator. Its input is the image with one-hot planes for the class. Convolutions halve the size until its shorter
+/// side has 4 to 7 pixels. The result is called the trunk, and a last convolution turns it into one logit.
 /// </summary>
 internal sealed class Discriminator : IDiscriminator
 {
@@ -22,8 +22,7 @@ internal sealed class Discriminator : IDiscriminator
     public Discriminator(ModelConfig model, int classes)
     {
         _model = model;
-        var halvings = BitOperations.Log2((uint)model.ImageSize) - 2;
-        _channels = [model.Channels + classes, .. Enumerable.Range(0, halvings).Select(i => (long)model.Width << i)];
+        _channels = [model.Channels + classes, .. CountMaps(model)];
         Parameters = new TensorLayout(
             Layers
                 .SelectMany(layer =>
@@ -39,7 +38,7 @@ internal sealed class Discriminator : IDiscriminator
                                 : NormLayers.Parameters(model.Norm, $"{Layer(layer)}.norm", _channels[layer]),
                         ]
                 )
-                .Concat(Convolution.Parameters(Layer(_channels.Length), [1, _channels[^1], 4, 4], 1))
+                .Concat(Convolution.Parameters(Layer(_channels.Length), [1, .. TrunkShape], 1))
         );
         Statistics = new TensorLayout([
             .. Layers
@@ -59,9 +58,17 @@ internal sealed class Discriminator : IDiscriminator
 
     public TensorLayout Statistics { get; }
 
-    public long[] TrunkShape => [_channels[^1], 4, 4];
+    public long[] TrunkShape => _model.ImageSize.Halve(_channels.Length - 1).Shape(_channels[^1]);
 
     private IEnumerable<int> Layers => Enumerable.Range(1, _channels.Length - 1);
+
+    /// <summary>Returns the number of feature maps after each halving. It starts at the model's width, and doubles up to 32 times that.</summary>
+    public static long[] CountMaps(ModelConfig model) =>
+        [
+            .. Enumerable
+                .Range(0, BitOperations.Log2((uint)model.ImageSize.Shorter) - 2)
+                .Select(layer => (long)model.Width << Math.Min(layer, 5)),
+        ];
 
     public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -108,11 +115,17 @@ internal sealed class Discriminator : IDiscriminator
     /// </summary>
     private static Tensor FirstLayer(Tensor weight, Tensor bias, Tensor images, Tensor labels)
     {
-        var (channels, classes, size) = (images.shape[1], labels.shape[1], images.shape[2]);
+        var (channels, classes) = (images.shape[1], labels.shape[1]);
         var parts = weight.split([channels, classes], 1);
         var x = functional.conv2d(images, parts[0].contiguous(), bias, [2, 2], [1, 1]);
         var ofClasses = parts[1].transpose(0, 1).reshape(-1, 1, 4, 4);
-        var maps = functional.conv2d(images.new_ones(1, 1, size, size), ofClasses, null, [2, 2], [1, 1]);
+        var maps = functional.conv2d(
+            images.new_ones(1, 1, images.shape[2], images.shape[3]),
+            ofClasses,
+            null,
+            [2, 2],
+            [1, 1]
+        );
         return addmm(x.flatten(1), labels, maps.view(classes, -1), 1, 1).view(x.shape);
     }
 

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -10,7 +11,7 @@ internal delegate Tensor ShardAugmentation(Tensor images, bool real, Func<Tensor
 
 /// <summary>
 /// Differentiable augmentation (Zhao et al., NeurIPS 2020). The discriminator never sees an original image, real or generated. It sees a shifted copy
-/// with changed colours, from which a square is cut out. This keeps it from memorising a small data set. The gradient reaches the generator through
+/// with changed colours, from which a rectangle is cut out. This keeps it from memorising a small data set. The gradient reaches the generator through
 /// all of these operations. The random values depend only on the sample, so all images of a sample are changed in the same way, on any shard.
 /// </summary>
 internal sealed class DiscriminatorAugmentation(ulong seed)
@@ -26,11 +27,10 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     /// <param name="time">Number of the batch since the start of the trial.</param>
     /// <param name="first">Position of the first sample in the global batch.</param>
     /// <param name="samples">Number of samples, which are consecutive in the batch.</param>
-    /// <param name="size">Height and width of the images.</param>
-    public Tensor[] Draw(bool real, int time, int first, int samples, int size)
+    public Tensor[] Draw(bool real, int time, int first, int samples, ImageSize size)
     {
         var (brightness, saturation, contrast) = (NewTensor(1), NewTensor(1), NewTensor(1));
-        var (rows, columns, masks) = (NewTensor(size), NewTensor(size), NewTensor(size));
+        var (rows, columns, masks) = (NewTensor(size.Height), NewTensor(size.Width), NewTensor(size));
         rows.Values.Clear();
         columns.Values.Clear();
         Span<double> drawn = stackalloc double[Numbers];
@@ -40,14 +40,14 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
             brightness.Values[i] = (float)(drawn[0] - 0.5);
             saturation.Values[i] = (float)(2 * drawn[1]);
             contrast.Values[i] = (float)(drawn[2] + 0.5);
-            Shift(rows.Values[(i * size * size)..], size, drawn[3]);
-            Shift(columns.Values[(i * size * size)..], size, drawn[4]);
-            Mask(masks.Values.Slice(i * size * size, size * size), size, drawn[5], drawn[6]);
+            Shift(rows.Values[(i * size.Height * size.Height)..], size.Height, drawn[3]);
+            Shift(columns.Values[(i * size.Width * size.Width)..], size.Width, drawn[4]);
+            Mask(masks.Values.Slice(i * size.Pixels, size.Pixels), size, drawn[5], drawn[6]);
         }
 
         return [brightness.Tensor, saturation.Tensor, contrast.Tensor, rows.Tensor, columns.Tensor, masks.Tensor];
 
-        HostTensor<float> NewTensor(int side) => new(samples, 1, side, side);
+        HostTensor<float> NewTensor(ImageSize sides) => new(samples, 1, sides.Height, sides.Width);
     }
 
     /// <summary>Applies random augmentations to images.</summary>
@@ -60,7 +60,7 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
         var (brightness, saturation, contrast) = (changes[0], changes[1], changes[2]);
         var (rows, columns, masks) = (changes[3], changes[4], changes[5]);
 
-        // Change brightness, saturation and contrast. Then multiply by 0/1 matrices to shift the image, and by the mask to cut out the square.
+        // Change brightness, saturation and contrast. Then multiply by 0/1 matrices to shift the image, and by the mask to cut out the rectangle.
         var x = Layers.Add(images, brightness);
         var grey = x.mean([1], keepdim: true);
         x = Layers.Add((x - grey) * saturation, grey);
@@ -81,16 +81,21 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
         }
     }
 
-    /// <summary>Fills a mask with ones, and with zeros in a square around a random pixel. The square is half as wide as the image.</summary>
-    private static void Mask(Span<float> mask, int size, double x, double y)
+    /// <summary>Fills a mask with ones, and with zeros in a rectangle around a random pixel. It's half as high and half as wide as the image.</summary>
+    private static void Mask(Span<float> mask, ImageSize size, double x, double y)
     {
         mask.Fill(1);
-        var side = (int)(size * Cutout);
-        var (left, top) = ((int)(x * (size + 1)) - (side / 2), (int)(y * (size + 1)) - (side / 2));
-        for (var row = Math.Max(0, top); row < Math.Min(size, top + side); row++)
+        var ((left, right), (top, bottom)) = (Cut(size.Width, x), Cut(size.Height, y));
+        for (var row = top; row < bottom; row++)
         {
-            var from = Math.Max(0, left);
-            mask.Slice((row * size) + from, Math.Max(0, Math.Min(size, left + side) - from)).Clear();
+            mask[((row * size.Width) + left)..((row * size.Width) + right)].Clear();
+        }
+
+        static (int Start, int End) Cut(int side, double drawn)
+        {
+            var length = (int)(side * Cutout);
+            var start = (int)(drawn * (side + 1)) - (length / 2);
+            return (Math.Max(0, start), Math.Min(side, start + length));
         }
     }
 }

@@ -23,7 +23,7 @@ internal sealed class ExportedGenerator(string file, ModelConfig model, long[] c
                 ("latents", new long[] { model.LatentDim }),
                 (NameOf(condition), condition)
             ),
-            outputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])]
+            outputs: [("images", model.ImageSize.Shape(model.Channels))]
         );
 
     public TensorLayout Parameters => Network.Parameters;
@@ -75,7 +75,7 @@ internal sealed class ExportedDiscriminator(
             device,
             inputs:
             [
-                ("images", [model.Channels, model.ImageSize, model.ImageSize]),
+                ("images", model.ImageSize.Shape(model.Channels)),
                 (condition.Length == 1 ? "labels" : "inputs", condition),
             ],
             outputs: [("logits", null), ("features", null)],
@@ -119,7 +119,7 @@ internal sealed class ExportedEncoder(string file, ModelConfig model, ComputeDev
                 AreDrawn = false,
             },
             device,
-            inputs: [("images", [model.Channels, model.ImageSize, model.ImageSize])],
+            inputs: [("images", model.ImageSize.Shape(model.Channels))],
             outputs: [("features", null)]
         );
 

@@ -1,4 +1,3 @@
-using System.Numerics;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -8,8 +7,8 @@ namespace DivCo.Training.Tasks.ClassConditional;
 
 /// <summary>
 /// The conditional DCGAN generator. Its input is the latent with the one-hot label, as a 1 x 1 map. The first transposed convolution enlarges this
-/// map to 4 x 4, and each further one doubles its size, up to that of the image. Norm and ReLU follow every layer except the last, which ends in
-/// tanh. The number of feature maps halves with each layer, down to the model's width.
+/// map to 4 to 7 pixels on its shorter side, and each further one doubles its size, up to that of the image. Norm and ReLU follow every layer except
+/// the last, which ends in tanh. The layers have the sizes and feature maps of the <see cref="Discriminator"/>'s, in reverse order.
 /// </summary>
 internal sealed class Generator : IGenerator
 {
@@ -20,20 +19,16 @@ internal sealed class Generator : IGenerator
     public Generator(ModelConfig model, int classes)
     {
         _model = model;
-        var doublings = BitOperations.Log2((uint)model.ImageSize) - 2;
-        _channels =
-        [
-            model.LatentDim + classes,
-            .. Enumerable.Range(0, doublings).Select(i => (long)model.Width << (doublings - 1 - i)),
-            model.Channels,
-        ];
+        var maps = Discriminator.CountMaps(model);
+        _channels = [model.LatentDim + classes, .. Enumerable.Reverse(maps), model.Channels];
+        var first = model.ImageSize.Halve(maps.Length);
         Parameters = new TensorLayout(
             Layers.SelectMany(layer =>
                 (IEnumerable<TensorSpec>)
                     [
                         .. Convolution.Parameters(
                             $"{Prefix}.layer{layer}",
-                            [_channels[layer - 1], _channels[layer], 4, 4],
+                            [_channels[layer - 1], .. (layer == 1 ? first : 4).Shape(_channels[layer])],
                             _channels[layer]
                         ),
                         .. IsLast(layer)
@@ -66,15 +61,16 @@ internal sealed class Generator : IGenerator
         var x = cat([latents, labels], 1).view(latents.shape[0], -1, 1, 1);
         foreach (var layer in Layers)
         {
-            var (stride, padding) = layer == 1 ? (1, 0) : (2, 1);
             var name = $"{Prefix}.layer{layer}";
-            x = functional.conv_transpose2d(
-                x,
-                parameters[$"{name}.weight"],
-                parameters[$"{name}.bias"],
-                [stride, stride],
-                [padding, padding]
-            );
+            x =
+                layer == 1
+                    ? functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
+                    : Torch.Layers.ConvolveTransposed(
+                        parameters,
+                        name,
+                        x,
+                        size: _model.ImageSize.Halve(_channels.Length - 1 - layer)
+                    );
             x = IsLast(layer) ? x.tanh() : norms.Apply($"{name}.norm", parameters, x).relu();
         }
 

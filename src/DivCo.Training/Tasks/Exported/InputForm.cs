@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks.Exported;
@@ -105,10 +106,23 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
             ", ",
             given.Select(one => $"{one.Name} {ExportedNetwork.ShapeText([.. one.Shape.Cast<long?>()])}")
         );
+        if (taken is [[{ } joined, _, _]] && given is [("images", [var own, ..]), ("inputs", _)] && joined > own)
+        {
+            return new ExportedNetworkException(
+                $"it takes one tensor of shape {ExportedNetwork.ShapeText(taken[0])}, but the trial joins {expected}; {Advice("inputs", [joined - own, .. taken[0][1..]])}"
+            );
+        }
+
         if (taken.Length != given.Length)
         {
             var isWithoutLatents =
-                taken.Length == 1 && given.Any(one => one.Name != "latents" && Single(taken[0], one.Shape) is not null);
+                taken.Length == 1
+                && given.Any(one =>
+                    one.Name != "latents"
+                    && (
+                        Single(taken[0], one.Shape) is not null || (taken[0].Length, one.Shape.Length) is (Image, Image)
+                    )
+                );
             var remedy =
                 isWithoutLatents && given.Any(one => one.Name == "latents")
                     ? "; if it has no latents, use model.latent_dim: 0 and objective: none"
@@ -146,10 +160,13 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
         {
             ("latents", [{ } numbers, ..]) when shape.Skip(1).All(size => size == 1) =>
                 $"use model.latent_dim: {numbers}",
-            ("images", [(1 or 3) and var channels, { } height, { } width]) when height == width =>
-                $"use model.image_size: {height} and model.channels: {channels}",
+            ("images" or "inputs", [{ } channels, { } height, { } width]) =>
+                $"use model.image_size: {new ImageSize((int)height, (int)width).Setting} and {ChannelsField(name)}: {channels}",
+            ("images" or "inputs", [{ } channels, _, _]) => $"use {ChannelsField(name)}: {channels}",
             _ => "change the trial or the network",
         };
+
+    private static string ChannelsField(string name) => name == "inputs" ? "model.input_channels" : "model.channels";
 
     private static long Elements(long[] sizes) => sizes.Aggregate(1L, (product, size) => checked(product * size));
 }

@@ -127,7 +127,7 @@ internal sealed class PatchDiscriminator(ModelConfig model, string name, long ch
         return maps;
     }
 
-    private static int Halvings(ModelConfig model) => model.ImageSize >= LargeImage ? 3 : 2;
+    private static int Halvings(ModelConfig model) => model.ImageSize.Shorter >= LargeImage ? 3 : 2;
 
     private static string Layer(string name, int scale, int layer) => $"{name}.scale{scale}.layer{layer}";
 

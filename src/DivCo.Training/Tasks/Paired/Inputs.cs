@@ -161,8 +161,8 @@ internal sealed class ShardPairs
     private Tensor[] Copy(int step, int first)
     {
         var size = _pairs.ImageSize;
-        var inputs = new HostTensor<float>(Samples, _pairs.InputChannels, size, size);
-        var targets = new HostTensor<float>(Samples, _pairs.Channels, size, size);
+        var inputs = new HostTensor<float>([Samples, .. size.Shape(_pairs.InputChannels)]);
+        var targets = new HostTensor<float>([Samples, .. size.Shape(_pairs.Channels)]);
         for (var i = 0; i < Samples; i++)
         {
             _pairs.CopyPair(

@@ -5,15 +5,15 @@ namespace DivCo.Training.Tasks.Paired;
 
 internal sealed class PairedNetworks : IDisposable
 {
-    public PairedNetworks(TrainingConfig config, int inputChannels, ComputeDevice device)
+    public PairedNetworks(TrainingConfig config, ComputeDevice device)
     {
         Device = device;
         var model = config.Model;
-        Generator = new UNet(model, inputChannels);
+        Generator = new UNet(model);
         GeneratorParameters = new FlatTensors(Generator.Parameters, device);
         if (config.Paired!.Architecture == PairedArchitecture.Pix2Pix)
         {
-            Discriminator = new PatchDiscriminator(model, "discriminator", inputChannels + model.Channels);
+            Discriminator = new PatchDiscriminator(model, "discriminator", model.InputChannels + model.Channels);
             DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
         }
         else

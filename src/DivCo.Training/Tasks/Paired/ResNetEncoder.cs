@@ -7,14 +7,13 @@ using static TorchSharp.torch.nn;
 namespace DivCo.Training.Tasks.Paired;
 
 /// <summary>
-/// BicycleGAN's encoder, which estimates the latent of an image. A convolution and several residual blocks halve the size until 8 x 8 pixels remain.
+/// BicycleGAN's encoder, which estimates the latent of an image. A convolution and several residual blocks halve the size until its shorter side has 8 to 15 pixels.
 /// Two linear layers turn the average over these pixels into the mean and the log variance of the latent. The convolution has <c>model.width</c>
 /// feature maps. Each block adds another <c>model.width</c> feature maps, up to four times <c>model.width</c>.
 /// </summary>
 internal sealed class ResNetEncoder(ModelConfig model)
 {
     private const string Prefix = "encoder";
-    private const int PooledSide = 8;
     private readonly int _blocks = Blocks(model);
 
     public TensorLayout Parameters { get; } =
@@ -68,14 +67,14 @@ internal sealed class ResNetEncoder(ModelConfig model)
             x = Layers.Add(Layers.Pool(residual, 2), shortcut);
         }
 
-        var pooled = Layers.Pool(Layers.LeakyRelu(x), PooledSide).flatten(1);
+        var pooled = Layers.PoolToGrid(Layers.LeakyRelu(x), cells: 1).flatten(1);
         return (Linear("mean"), Linear("log_variance"));
 
         Tensor Linear(string head) =>
             functional.linear(pooled, parameters[$"{Prefix}.{head}.weight"], parameters[$"{Prefix}.{head}.bias"]);
     }
 
-    private static int Blocks(ModelConfig model) => BitOperations.Log2((uint)model.ImageSize) - 4;
+    private static int Blocks(ModelConfig model) => BitOperations.Log2((uint)model.ImageSize.Shorter) - 4;
 
     private static long Maps(ModelConfig model, int block) => (long)model.Width * Math.Min(block + 1, 4);
 

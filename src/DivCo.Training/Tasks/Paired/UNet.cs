@@ -6,25 +6,24 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tasks.Paired;
 
 /// <summary>
-/// BicycleGAN's generator (Zhu et al., NeurIPS 2017): a U-Net that halves an image log2(size) times, down to 1 x 1, and enlarges it again. Before
+/// BicycleGAN's generator (Zhu et al., NeurIPS 2017): a U-Net that halves an image until its shorter side has one pixel, and enlarges it again. Before
 /// each convolution on the way down, the latent is joined to the feature maps: each of its elements becomes a map with this value in every pixel.
-/// Instance norm follows all convolutions except the first, the last, and the innermost one, whose maps have only one pixel. There is no dropout:
+/// Instance norm follows all convolutions except the first, the last, and the innermost one, whose maps may have only one pixel. There is no dropout:
 /// with different masks, the image of a positive would differ from the image of its query even if their latents were the same.
 /// </summary>
-/// <param name="inputChannels">Channels of a condition.</param>
-internal sealed class UNet(ModelConfig model, int inputChannels)
+internal sealed class UNet(ModelConfig model)
 {
     private const string Prefix = "generator";
     private const int PooledLevels = 3;
-    private readonly int _depth = BitOperations.Log2((uint)model.ImageSize);
+    private readonly int _depth = Depth(model);
 
     public TensorLayout Parameters { get; } =
         new(
             Enumerable
-                .Range(1, BitOperations.Log2((uint)model.ImageSize))
+                .Range(1, Depth(model))
                 .SelectMany(level =>
                 {
-                    var inner = level == BitOperations.Log2((uint)model.ImageSize) ? 1 : 2;
+                    var inner = level == Depth(model) ? 1 : 2;
                     var below = level == 1 ? model.Channels : Maps(model, level - 1);
                     return (IEnumerable<TensorSpec>)
                         [
@@ -32,7 +31,7 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
                                 Down(level),
                                 [
                                     Maps(model, level),
-                                    (level == 1 ? inputChannels : Maps(model, level - 1)) + model.LatentDim,
+                                    (level == 1 ? model.InputChannels : Maps(model, level - 1)) + model.LatentDim,
                                     4,
                                     4,
                                 ],
@@ -46,6 +45,13 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
     /// <summary>Number of features that <see cref="Features"/> returns for an image.</summary>
     public int FeatureLength =>
         checked((int)Enumerable.Range(_depth - PooledLevels + 1, PooledLevels).Sum(level => Maps(model, level)));
+
+    /// <summary>
+    /// The heights and widths that suit a trained network. It can compute any from the least one up. But an odd side gives a level another border, so
+    /// inputs should have odd sides only at the levels where the training had some.
+    /// </summary>
+    public (int Least, int Multiple) InputSides =>
+        (1 << _depth, 1 << BitOperations.TrailingZeroCount(model.ImageSize.Height | model.ImageSize.Width));
 
     /// <summary>Generates images.</summary>
     /// <param name="inputs">Conditions, [rows, input channels, H, W].</param>
@@ -68,10 +74,10 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
         {
             using var scope = NewDisposeScope();
             using var skip = outputs[level - 1]; // the level's input without the latent and before the activation
-            x = cat([Layers.Normalize(Double(parameters, level, x)), skip], 1).MoveToOuterDisposeScope();
+            x = cat([Layers.Normalize(Double(parameters, level, x, skip)), skip], 1).MoveToOuterDisposeScope();
         }
 
-        return Double(parameters, 1, x).tanh();
+        return Double(parameters, 1, x, inputs).tanh();
     }
 
     /// <summary>
@@ -98,6 +104,8 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
         return cat(pooled, 1);
     }
 
+    private static int Depth(ModelConfig model) => BitOperations.Log2((uint)model.ImageSize.Shorter);
+
     private static long Maps(ModelConfig model, int level) => (long)model.Width << Math.Min(level - 1, 3);
 
     private static string Down(int level) => $"{Prefix}.down{level}";
@@ -112,12 +120,12 @@ internal sealed class UNet(ModelConfig model, int inputChannels)
         return Layers.Convolve(parameters, Down(level), level == 1 ? joined : Layers.LeakyRelu(joined), stride: 2);
     }
 
-    /// <summary>Runs a level of the upsampling path, and disposes its input.</summary>
-    private static Tensor Double(IReadOnlyDictionary<string, Tensor> parameters, int level, Tensor x)
+    /// <summary>Runs a level of the upsampling path, and disposes its input. The result has the size of <paramref name="skip"/>.</summary>
+    private static Tensor Double(IReadOnlyDictionary<string, Tensor> parameters, int level, Tensor x, Tensor skip)
     {
         using var active = x.relu();
         x.Dispose();
-        return Layers.ConvolveTransposed(parameters, Up(level), active);
+        return Layers.ConvolveTransposed(parameters, Up(level), active, size: Layers.SizeOf(skip));
     }
 
     private Tensor Norm(int level, Tensor x) => level == 1 || level == _depth ? x : Layers.Normalize(x);

@@ -18,7 +18,7 @@ internal sealed class ContentDiscriminator
     private readonly int _halvings;
 
     /// <param name="channels">Number of feature maps in an image's content.</param>
-    /// <param name="side">Height and width of an image's content.</param>
+    /// <param name="side">The shorter side of an image's content.</param>
     public ContentDiscriminator(long channels, int side)
     {
         while (Halved(side) >= LastKernel)
@@ -40,7 +40,7 @@ internal sealed class ContentDiscriminator
     public TensorLayout Parameters { get; }
 
     /// <summary>Predicts which domain each content comes from.</summary>
-    /// <param name="contents">[rows, channels, side, side].</param>
+    /// <param name="contents">[rows, channels, H / 4, W / 4].</param>
     /// <returns>Logits, [rows, 1, h, w]. High values mean domain B.</returns>
     public Tensor Forward(IReadOnlyDictionary<string, Tensor> parameters, Tensor contents)
     {

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -21,7 +22,7 @@ internal sealed class ContentEncoder
     public ContentEncoder(ModelConfig model)
     {
         Channels = 4L * model.Width;
-        Side = model.ImageSize / 4;
+        Size = model.ImageSize.Halve(2);
         Parameters = new TensorLayout([
             .. Own(Domain.A, model),
             .. Own(Domain.B, model),
@@ -35,7 +36,7 @@ internal sealed class ContentEncoder
     public long Channels { get; }
 
     /// <summary>Height and width of an image's content.</summary>
-    public int Side { get; }
+    public ImageSize Size { get; }
 
     /// <summary>Number of features that <see cref="Features"/> returns for an image.</summary>
     public int FeatureLength => checked((int)Channels * FeatureGrid * FeatureGrid);
@@ -61,7 +62,7 @@ internal sealed class ContentEncoder
     /// would ignore the residual blocks, because their last instance norm makes the mean of each map 0.
     /// </summary>
     /// <returns>[rows, features], not normalised.</returns>
-    public static Tensor Features(Tensor contents) => Layers.Pool(contents, contents.shape[2] / FeatureGrid).flatten(1);
+    public static Tensor Features(Tensor contents) => Layers.PoolToGrid(contents, FeatureGrid).flatten(1);
 
     private static string Layer(Domain domain, int layer) => $"{Prefix}.{DomainName(domain)}.layer{layer}";
 

@@ -200,7 +200,7 @@ internal sealed class DiversitySums(
 
         if (config.Unpaired!.Reconstruction == Reconstruction.Cycle)
         {
-            using var elements = (config.Model.Channels * config.Model.ImageSize * config.Model.ImageSize).ToScalar();
+            using var elements = (config.Model.Channels * config.Model.ImageSize.Pixels).ToScalar();
             losses.Add(
                 new("loss_cycle", config.Unpaired.LambdaL1, Layers.Mean(statistics[Cycle].div(elements), samples))
             );

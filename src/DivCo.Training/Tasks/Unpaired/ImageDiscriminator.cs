@@ -10,7 +10,7 @@ namespace DivCo.Training.Tasks.Unpaired;
 /// separate weights. Each returns a map of logits. There are no normalisation layers.
 /// </summary>
 /// <remarks>
-/// Four layers halve the size, as published. For images of 32 pixels there are three, because the smallest copy would be too small for a fourth.
+/// Four layers halve the size, as published. Below 64 pixels there are three, and below 32 two, because the smallest copy would be too small for more.
 /// </remarks>
 internal sealed class ImageDiscriminator
 {
@@ -22,7 +22,7 @@ internal sealed class ImageDiscriminator
     /// <param name="name">Prefix for the names of the discriminator's tensors.</param>
     public ImageDiscriminator(ModelConfig model, string name)
     {
-        (_name, _layers) = (name, Math.Min(4, BitOperations.Log2((uint)model.ImageSize) - 2));
+        (_name, _layers) = (name, Math.Min(4, BitOperations.Log2((uint)model.ImageSize.Shorter) - 2));
         long Channels(int layer) => layer == 0 ? model.Channels : (long)model.Width << (layer - 1);
         Parameters =
         [

@@ -145,12 +145,12 @@ internal sealed class StepInputs(
     /// <returns>Standard normal noise in the shape of the contents.</returns>
     public Tensor ContentNoise(Domain domain, int call, int slice)
     {
-        var (channels, side) = (networks.ContentEncoder.Channels, networks.ContentEncoder.Side);
+        var (channels, size) = (networks.ContentEncoder.Channels, networks.ContentEncoder.Size);
         return networks.Device.KeepsInputs
-            ? NoiseOnDevice(slice, checked((int)(channels * side * side)))[Index(domain, call)]
-                .view(Samples, channels, side, side)
+            ? NoiseOnDevice(slice, checked((int)(channels * size.Pixels)))[Index(domain, call)]
+                .view(Samples, channels, size.Height, size.Width)
                 .to(networks.Type)
-            : Noise(_contentNoise, domain, call, slice, channels, side, side);
+            : Noise(_contentNoise, domain, call, slice, size.Shape(channels));
     }
 
     /// <summary>Returns the noise with which latents are drawn from the encoded attribute distributions of a slice's images.</summary>
@@ -211,7 +211,7 @@ internal sealed class StepInputs(
 
     private Tensor Fill(Domain domain, int batch, int slice, int first)
     {
-        var images = new HostTensor<float>(Samples, dataset.Channels, dataset.ImageSize, dataset.ImageSize);
+        var images = new HostTensor<float>([Samples, .. dataset.ImageSize.Shape(dataset.Channels)]);
         var values = images.Values;
         for (var i = 0; i < Samples; i++)
         {

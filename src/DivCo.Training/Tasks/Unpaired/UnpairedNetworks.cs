@@ -1,5 +1,4 @@
 using DivCo.Training.Config;
-using DivCo.Training.Data;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -9,21 +8,12 @@ internal sealed class UnpairedNetworks : IDisposable
 {
     /// <param name="device">Device that holds all tensors.</param>
     /// <param name="type">The type of all tensors: float32 for training, float64 to check arithmetic.</param>
-    /// <exception cref="TrainingConfigException">The size or channels of the data set's images differ from the model's.</exception>
-    public UnpairedNetworks(TrainingConfig config, Dataset dataset, ComputeDevice device, ScalarType type)
+    public UnpairedNetworks(TrainingConfig config, ComputeDevice device, ScalarType type)
     {
         (Device, Type) = (device, type);
         var model = config.Model;
-        if (dataset.ImageSize != model.ImageSize || dataset.Channels != model.Channels)
-        {
-            throw new TrainingConfigException(
-                $"trial.model: image_size {model.ImageSize} and channels {model.Channels} don't match data set {dataset.Name}, "
-                    + $"which was opened with {dataset.ImageSize} and {dataset.Channels}; use the same values for both."
-            );
-        }
-
         ContentEncoder = new ContentEncoder(model);
-        ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Side);
+        ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Size.Shorter);
         var encoded = config.Unpaired!.Reconstruction == Reconstruction.CrossCycle;
         Discriminators = new DomainDiscriminators(model, encoded);
         ContentEncoderParameters = new FlatTensors(ContentEncoder.Parameters, device, type);

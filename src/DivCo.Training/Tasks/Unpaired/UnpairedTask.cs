@@ -33,7 +33,7 @@ internal sealed class UnpairedTask : GanTask
     {
         (_config, _dataset) = (config, dataset);
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
-        _networks = new UnpairedNetworks(config, dataset, device, type ?? float32);
+        _networks = new UnpairedNetworks(config, device, type ?? float32);
         _inputs = new StepInputs(config, dataset, Grid, _networks, Inputs);
         _terms = new DiversityTerms(config);
         _codes = new ShardCodes(config, _terms, Grid, _networks, Inputs);
@@ -119,7 +119,7 @@ internal sealed class UnpairedTask : GanTask
 
     public override Tensor ConditionImage(int condition)
     {
-        var image = new HostTensor<float>(_dataset.Channels, _dataset.ImageSize, _dataset.ImageSize);
+        var image = new HostTensor<float>(_dataset.ImageSize.Shape(_dataset.Channels));
         if (condition < _dataset.CountA)
         {
             _dataset.CopyA(condition, Augmentation.None, image.Values);
@@ -143,20 +143,15 @@ internal sealed class UnpairedTask : GanTask
         using var scope = NewDisposeScope();
         var encoder = state.Single(tensors => tensors.Layout == _networks.ContentEncoderParameters.Layout).Constants;
         var generator = state.Single(tensors => tensors.Layout == _networks.GeneratorParameters.Layout).Constants;
-        return Translation
-            .Generate(
-                TargetOf(condition),
-                encoder,
-                generator,
-                input ?? ConditionImage(condition).unsqueeze(0),
-                noise: null,
-                latents
+        input ??= ConditionImage(condition).unsqueeze(0);
+        return GenerateInCalls(_config.Model, latents, rows =>
+                Translation.Generate(TargetOf(condition), encoder, generator, input, noise: null, rows)
             )
             .MoveToOuterDisposeScope();
     }
 
     /// <summary>A content is a quarter as large as its image, and needs at least two pixels in each direction.</summary>
-    public override int? SizeMultiple => 8;
+    public override (int Least, int Multiple)? InputSides => (8, 4);
 
     public override Tensor? EncodeStyle(int condition, Tensor image) =>
         _networks.AttributeEncoderParameters is { } encoder

@@ -111,7 +111,7 @@ public sealed class DataPackTests : IDisposable
     {
         Write("train.pack", Classes, (Size, 0), (Size, 1));
         Assert.Mentions(Refusal(Request with { Channels = 3 }).Message, "model.channels: 1");
-        Assert.Mentions(Refusal(Request with { LoadSize = 5 }).Message, "4 x 4", "32", "1024");
+        Assert.Mentions(Refusal(Request with { LoadSize = 5 }).Message, "4 x 4", "32", "2048");
         Write("train.pack", Classes, (40, 0), (40, 1));
         Assert.Mentions(Refusal(Request).Message, "dataset.load_size: 40");
         Write("test.pack", Classes, (50, 0));

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Tests.Checkpoints;
@@ -231,7 +232,7 @@ public sealed class ClassifierCacheTests
 
         public override int Channels => 1;
 
-        public override int ImageSize => 2;
+        public override ImageSize ImageSize => 2;
 
         public override string Sha256 => "";
 

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
@@ -22,7 +23,7 @@ internal sealed class ModeDomains(Split split, int countA, int countB) : ImageDo
 
     public override int Channels => 1;
 
-    public override int ImageSize => 32;
+    public override ImageSize ImageSize => 32;
 
     public override string Sha256 => $"{_images.Sha256[..40]}{countA:x12}{countB:x12}";
 

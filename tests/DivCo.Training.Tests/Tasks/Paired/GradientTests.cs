@@ -78,7 +78,7 @@ public sealed class GradientTests
         Check(
             PairedTrials.Config(2, 2).With(PairedEncoder.Vae) with
             {
-                Model = PairedTrials.Config().Model with { Channels = 3 },
+                Model = PairedTrials.Config().Model with { Channels = 3, InputChannels = 1 },
                 ContrastiveReduction = Reduction.Sum,
                 FeatureNorm = false,
             },

@@ -25,8 +25,8 @@ public sealed class NetworksTests
     [Fact]
     public void At_the_papers_sizes_they_have_the_papers_parameters()
     {
-        Assert.Equal(54_794_627, new UNet(Paper, 3).Parameters.Parameters);
-        Assert.Equal(42_145_155, new UNet(Paper with { ImageSize = 128 }, 3).Parameters.Parameters);
+        Assert.Equal(54_794_627, new UNet(Paper).Parameters.Parameters);
+        Assert.Equal(42_145_155, new UNet(Paper with { ImageSize = 128 }).Parameters.Parameters);
         Assert.Equal(3_458_978, new PatchDiscriminator(Paper, "discriminator", 3).Parameters.Parameters);
         Assert.Equal(3_463_586, new PatchDiscriminator(Paper, "discriminator", 6).Parameters.Parameters);
         Assert.Equal(2_590_032, new ResNetEncoder(Paper).Parameters.Parameters);
@@ -42,7 +42,7 @@ public sealed class NetworksTests
         using var scope = NewDisposeScope();
         var model = Paper with { ImageSize = size, Width = 2 };
         var (generator, discriminator, encoder) = (
-            new UNet(model, 1),
+            new UNet(model with { InputChannels = 1 }),
             new PatchDiscriminator(model, "discriminator", 3),
             new ResNetEncoder(model)
         );
@@ -115,7 +115,7 @@ public sealed class NetworksTests
     public void The_generator_is_a_u_net_with_the_latent_at_every_level()
     {
         using var scope = NewDisposeScope();
-        var network = new UNet(Small, 1);
+        var network = new UNet(Small with { InputChannels = 1 });
         var tensors = Started(network.Parameters, scale: 20);
         var (input, latent) = (Image(1), (double[])[0.7, -1.3, 0.2]);
 
@@ -143,7 +143,7 @@ public sealed class NetworksTests
     public void Features_are_the_averages_of_the_three_innermost_convolutions_with_the_latent_0()
     {
         using var scope = NewDisposeScope();
-        var network = new UNet(Small, 2);
+        var network = new UNet(Small);
         var tensors = Started(network.Parameters, scale: 20);
         var (image, zero) = (Image(2), new double[3]);
         var d2 = image

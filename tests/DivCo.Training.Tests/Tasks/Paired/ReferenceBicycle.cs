@@ -15,7 +15,7 @@ namespace DivCo.Training.Tests.Tasks.Paired;
 /// </summary>
 internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, GanTask task, int step)
 {
-    private readonly UNet _generator = new(config.Model, pairs.InputChannels);
+    private readonly UNet _generator = new(config.Model);
     private readonly ResNetEncoder _encoder = new(config.Model);
     private readonly PatchDiscriminator _discriminator = new(
         config.Model,

@@ -1,9 +1,10 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Tests.Tasks.Paired;
 
-/// <summary>Forty pairs of 32 x 32 images made of waves, in memory, with any number of channels.</summary>
-internal sealed class WavePairs(int inputChannels, int channels) : ImagePairs
+/// <summary>Forty pairs of images made of waves, in memory, with any number of channels. The default size is 32 x 32.</summary>
+internal sealed class WavePairs(int inputChannels, int channels, ImageSize? size = null) : ImagePairs
 {
     public override string Name => "waves";
 
@@ -13,7 +14,7 @@ internal sealed class WavePairs(int inputChannels, int channels) : ImagePairs
 
     public override int InputChannels => inputChannels;
 
-    public override int ImageSize => 32;
+    public override ImageSize ImageSize => size ?? 32;
 
     public override string Sha256 => "waves";
 
@@ -23,8 +24,8 @@ internal sealed class WavePairs(int inputChannels, int channels) : ImagePairs
         Fill(target, index, 0.37f);
         if (augmentation.Flip)
         {
-            Augmentation.Mirror(input, ImageSize);
-            Augmentation.Mirror(target, ImageSize);
+            Augmentation.Mirror(input, ImageSize.Width);
+            Augmentation.Mirror(target, ImageSize.Width);
         }
     }
 

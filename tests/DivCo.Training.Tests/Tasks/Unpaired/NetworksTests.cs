@@ -28,7 +28,10 @@ public sealed class NetworksTests
         Assert.Equal(8_271_171, new TensorLayout(new ImageDiscriminator(_paper, "d").Parameters).Parameters);
 
         // At the published image size of 216 x 216 pixels, the content is 54 x 54.
-        Assert.Equal(10_683_649, new ContentDiscriminator(content.Channels, content.Side).Parameters.Parameters);
+        Assert.Equal(
+            10_683_649,
+            new ContentDiscriminator(content.Channels, content.Size.Shorter).Parameters.Parameters
+        );
         Assert.Equal(10_683_649, new ContentDiscriminator(content.Channels, 54).Parameters.Parameters);
     }
 
@@ -44,7 +47,7 @@ public sealed class NetworksTests
         var encoder = new ContentEncoder(model);
         var images = Waves(3, channels, size, size).to(float32);
         var contents = ContentEncoder.Forward(Started(encoder.Parameters), Domain.B, images);
-        Assert.Equal([3L, encoder.Channels, encoder.Side, encoder.Side], contents.shape);
+        Assert.Equal([3L, encoder.Channels, size / 4, size / 4], contents.shape);
         Assert.Equal([3L, encoder.FeatureLength], ContentEncoder.Features(contents).shape);
 
         var (mean, logVariance) = AttributeEncoder.Forward(
@@ -59,7 +62,7 @@ public sealed class NetworksTests
             Generator.Forward(Started(new Generator(model).Parameters), Domain.A, contents, mean).shape
         );
 
-        var content = new ContentDiscriminator(encoder.Channels, encoder.Side);
+        var content = new ContentDiscriminator(encoder.Channels, encoder.Size.Shorter);
         Assert.Equal(
             [3L, 1, contentLogits, contentLogits],
             content.Forward(Started(content.Parameters), contents).shape

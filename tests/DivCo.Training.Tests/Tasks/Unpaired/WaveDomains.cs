@@ -1,9 +1,10 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Tests.Tasks.Unpaired;
 
 /// <summary>Two domains of wave images, one larger than the other. All images differ, and mirroring changes each of them.</summary>
-internal sealed class WaveDomains : ImageDomains
+internal sealed class WaveDomains(int channels = 1, ImageSize? size = null) : ImageDomains
 {
     public override string Name => "waves";
 
@@ -13,9 +14,9 @@ internal sealed class WaveDomains : ImageDomains
 
     public override IReadOnlyList<string> DomainNames { get; } = ["slow", "fast"];
 
-    public override int Channels => 1;
+    public override int Channels => channels;
 
-    public override int ImageSize => 32;
+    public override ImageSize ImageSize => size ?? 32;
 
     public override string Sha256 => new('0', 64);
 
@@ -23,15 +24,15 @@ internal sealed class WaveDomains : ImageDomains
     {
         for (var i = 0; i < chw.Length; i++)
         {
-            var (y, x) = Math.DivRem(i, ImageSize);
+            var (y, x) = Math.DivRem(i, ImageSize.Width);
             chw[i] = (float)(0.9 * Math.Sin((0.2 * (domain + 1) * x) + (0.1 * y * (index % 5)) + index));
         }
 
         if (augmentation.Flip)
         {
-            for (var row = 0; row < chw.Length; row += ImageSize)
+            for (var row = 0; row < chw.Length; row += ImageSize.Width)
             {
-                chw.Slice(row, ImageSize).Reverse();
+                chw.Slice(row, ImageSize.Width).Reverse();
             }
         }
     }

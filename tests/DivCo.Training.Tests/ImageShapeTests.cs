@@ -1,0 +1,223 @@
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
+using DivCo.Training.Steps;
+using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Torch;
+using SkiaSharp;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Tests;
+
+/// <summary>Rectangles, odd sides, large images and other numbers of channels than 1 and 3.</summary>
+public sealed class ImageShapeTests
+{
+    public ImageShapeTests() => TorchRuntime.Initialise();
+
+    /// <summary>Each has the shortest side that the rules allow for its task.</summary>
+    [Theory]
+    [InlineData("classes", 8, 21)]
+    [InlineData("BicycleGAN", 37, 24)]
+    [InlineData("domains", 16, 28)]
+    public void A_rectangle_gives_one_hash_for_one_and_three_workers(string trial, int height, int width)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 3);
+        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 3).Hash);
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("classes", 28, 28)]
+    [InlineData("classes", 1023, 9)]
+    [InlineData("classes", 360, 640)]
+    [InlineData("pix2pix", 25, 255)]
+    [InlineData("pix2pix", 360, 640)]
+    [InlineData("BicycleGAN", 96, 48)]
+    [InlineData("domains", 60, 100)]
+    public void Other_sizes_give_one_hash_for_one_and_two_workers(string trial, int height, int width)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 2);
+        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 2).Hash);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public void The_largest_pairs_train_and_their_picture_is_scaled_down()
+    {
+        var (config, data) = ShapedTrials.Create("pix2pix", 1024);
+        var (_, picture) = Train(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
+        Assert.Equal(new SKSizeI((17 * 258) + 2, (10 * 258) + 2), picture);
+    }
+
+    /// <summary>Leaves out the 160 samples of a checkpoint, which take minutes.</summary>
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("BicycleGAN")]
+    [InlineData("domains")]
+    public void The_largest_images_train_a_step(string trial)
+    {
+        var (config, data) = ShapedTrials.Create(trial, 1024);
+        using var replica = new TrainingReplica(config.With(Terms.None), data, ComputeDevice.Cpu);
+        Ranks.Run(workers: 1, communicator =>
+        {
+            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            return steps.Run(() => false, default);
+        });
+        var copy = new StateCopy(replica.State);
+        copy.CopyFrom(replica.State);
+        var snapshot = copy.ToSnapshot();
+        Assert.Equal(1, snapshot.Step);
+        Assert.All(snapshot.Weights, tensor => Assert.True(tensor.Values.ToArray().All(float.IsFinite), tensor.Name));
+    }
+
+    [Fact]
+    public void Large_images_are_generated_in_several_calls_like_one_by_one()
+    {
+        var (config, data) = ShapedTrials.Create("classes", new(512, 1024));
+        config = config.With(Terms.None) with { Model = config.Model with { Width = 1, Norm = Norm.Instance } };
+        Assert.Equal(2, config.Model.CountRowsPerCall(3));
+        using var task = Training.Tasks.TaskCatalog.Create(config, data, ComputeDevice.Cpu);
+        using var scope = NewDisposeScope();
+        var latents = ComputeDevice.Cpu.From<float>([.. Enumerable.Range(0, 30).Select(i => MathF.Sin(i))], 3, 10);
+        var (all, last) = (
+            task.Generate(task.State, 0, latents),
+            task.Generate(task.State, 0, latents.narrow(0, 2, 1))
+        );
+        Assert.Equal([3, 2, 512, 1024], all.shape);
+        Assert.True(all[2].equal(last[0]).all().item<bool>());
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("classes")]
+    [InlineData("pix2pix")]
+    public void Rectangles_are_evaluated_with_a_classifier(string trial)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(24, 28));
+        using var cache = new TemporaryFolder();
+        var settings = new EvaluationSettings
+        {
+            Samples = 100,
+            Bins = 5,
+            ClassifierSamples = 256,
+        };
+        using var evaluator = new Evaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
+        using var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        var copy = new StateCopy(replica.State);
+        copy.CopyFrom(replica.State);
+        using var model = new TrainedModel(config, data, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
+        var (real, generated) = (evaluator.EvaluateReal(model).Metrics, evaluator.Evaluate(model).Metrics);
+        Assert.InRange(real["frechet_distance"], -1e-3, generated["frechet_distance"] / 2);
+    }
+
+    [Fact]
+    public void The_augmentation_of_a_rectangle_shifts_and_cuts_each_axis_by_its_own_length()
+    {
+        using var scope = NewDisposeScope();
+        var drawn = new DiscriminatorAugmentation(seed: 1).Draw(real: true, 0, 0, samples: 200, new(8, 32));
+        Assert.Equal((7, 28, 4 * 16), (Sums(drawn[3]).Min(), Sums(drawn[4]).Min(), (8 * 32) - Sums(drawn[5]).Min()));
+
+        static float[] Sums(Tensor matrices) => ComputeDevice.Read<float>(matrices.sum([1, 2, 3]));
+    }
+
+    [Fact]
+    public void A_grid_covers_all_pixels_if_its_cells_dont_divide_the_sides()
+    {
+        using var scope = NewDisposeScope();
+        var maps = ComputeDevice.Cpu.From<float>(
+            [.. Enumerable.Range(0, 4 * 7).Select(i => (float)(i % 7))],
+            1,
+            1,
+            4,
+            7
+        );
+        Assert.Equal([1.5f, 2.5f, 3.5f, 4.5f], ComputeDevice.Read<float>(Layers.PoolToGrid(maps, cells: 4))[..4]);
+    }
+
+    [Fact]
+    public void Each_label_of_a_map_gets_its_own_colour()
+    {
+        const int labels = ModelConfig.MaxChannels;
+        float[] map = [.. Enumerable.Range(0, labels * labels).Select(i => i / labels == i % labels ? 1f : -1f)];
+        var levels = SampleGrid.ToVisible(map, labels, colours: 3).Select(SampleGrid.Level).Chunk(labels).ToList();
+        Assert.Equal(labels, levels[0].Zip(levels[1], levels[2]).Distinct().Count());
+        Assert.Equal([-1f, -1, -1], SampleGrid.ToVisible([-1, -1, -1, -1], channels: 4, colours: 3));
+    }
+
+    [Fact]
+    public void The_picture_of_a_data_set_shows_inputs_with_other_channels()
+    {
+        using var picture = SKBitmap.Decode(DatasetPicture.EncodePng(new WavePairs(5, 1, new(2, 1024)), seed: 0));
+        Assert.Equal(((2 * 20) + 2, 256 * 8), (picture.Height, picture.Width / 256 * 256));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public void Own_networks_translate_grey_rectangles_to_colour_and_the_error_names_the_settings()
+    {
+        Python.Require("torch");
+        using var files = new TemporaryFolder();
+        Python.Run(
+            files,
+            """
+            import torch
+            from torch import nn
+            from divco.networks import save_network
+
+            class Patches(nn.Module):
+                def __init__(self):
+                    super().__init__()
+                    self.first, self.last = nn.Conv2d(4, 2, 3), nn.Conv2d(2, 1, 3)
+
+                def forward(self, pair):
+                    features = self.first(pair).relu()
+                    return self.last(features), features
+
+            save_network(nn.Sequential(nn.Conv2d(1, 3, 3, 1, 1), nn.Tanh()), (torch.ones(2, 1, 10, 18),), "g.pt2")
+            save_network(Patches(), (torch.ones(2, 4, 10, 18),), "d.pt2")
+            """
+        );
+        var (config, _) = ShapedTrials.Create("pix2pix", new(10, 18), shards: 2);
+        config = config with
+        {
+            Dataset = new DatasetConfig
+            {
+                Name = "image-folder",
+                Path = files,
+                Flip = false,
+            },
+            Model = config.Model with
+            {
+                Generator = files.File("g.pt2"),
+                Discriminator = files.File("d.pt2"),
+                Channels = 3,
+                InputChannels = 1,
+                LatentDim = 0,
+            },
+        };
+        Assert.Empty(TrialNetworkCheck.Run(config, dataRoot: null));
+        var data = ShapedTrials.CreateImages(config);
+        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 2).Hash);
+
+        var unfit = config with { Model = config.Model with { ImageSize = 32, InputChannels = 3 } };
+        var errors = Assert.Throws<TrainingConfigException>(() => TrialNetworkCheck.Run(unfit, dataRoot: null));
+        Assert.Equal(2, errors.Message.Split('\n').Length);
+        Assert.All(errors.Message.Split('\n'), error =>
+            Assert.Mentions(error, "model.image_size: [10, 18]", "model.input_channels: 1")
+        );
+    }
+
+    private static (string Hash, SKSizeI Picture) Train(TrainingConfig config, Dataset data, int workers)
+    {
+        using var folder = new TrainingFolder { Data = data };
+        folder.Run(config, workers);
+        var metrics = Assert.Single(folder.Written).Metrics;
+        Assert.Contains(MetricNames.EnergyDistance, metrics.Keys);
+        Assert.All(metrics, metric => Assert.True(double.IsFinite(metric.Value), metric.Key));
+        return (folder.StateHash, SKBitmap.DecodeBounds(Assert.Single(Directory.GetFiles(folder.Samples))).Size);
+    }
+}
