@@ -57,7 +57,7 @@ internal static class CommandTree
                 Arguments.Port,
                 Arguments.AllowedHosts,
             }.WithAction(invoke, BoardCommand.RunAsync),
-            new Command("submit", "Submit a sweep to a cluster.")
+            new Command("submit", "Submit a sweep to a cluster, with its images and networks.")
             {
                 Arguments.File,
                 Arguments.Workers,
@@ -68,6 +68,14 @@ internal static class CommandTree
             {
                 Arguments.Sweep,
             }.WithAction(invoke, SweepCommands.WatchAsync),
+            new Command(
+                "download",
+                "Download a sweep with all its checkpoints and uploaded images. Continues after an interruption."
+            )
+            {
+                Arguments.Sweep,
+                Arguments.ToResults,
+            }.WithAction(invoke, SweepCommands.DownloadAsync),
             new Command("get", "Show a sweep or a trial.") { Arguments.SweepOrTrial, Arguments.Results }.WithAction(
                 invoke,
                 SweepCommands.GetAsync

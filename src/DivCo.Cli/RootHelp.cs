@@ -16,7 +16,7 @@ internal static class RootHelp
             ["list", "get", "watch", "top", "board", "stop", "resume", "extend", "add", "delete"]
         ),
         ("Understand results", ["why", "history", "logs", "evaluate"]),
-        ("Export results", ["export", "checkpoints", "samples"]),
+        ("Export results", ["download", "export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs", "restore"]),
         ("This machine", ["verify", "cache", "completion"]),

@@ -34,6 +34,11 @@ public static partial class Deletion
                 true,
                 "a user deletes its sweep"
             ),
+            StoredUpload { IsNeeded: true } => new(false, "a sweep uses it, or is about to"),
+            StoredUpload upload when Path.GetFileName(Path.GetDirectoryName(upload.Path)) == ".uploads" => new(
+                true,
+                "no sweep uses it"
+            ),
             CachedPack { HasSource: true } => new(true, "its source files can make it again"),
             CachedPack or WorkingFile when request.Path.EndsWith(".pack", StringComparison.Ordinal) => new(
                 false,
@@ -86,7 +91,7 @@ public static partial class Deletion
     /// <summary>Returns true if a path is a folder, and not a link to one.</summary>
     internal static bool IsRealFolder(string path) => new DirectoryInfo(path) is { Exists: true, LinkTarget: null };
 
-    private static bool IsOfSweep(string relativePath) => SweepLayout().IsMatch(relativePath);
+    internal static bool IsOfSweep(string relativePath) => SweepLayout().IsMatch(relativePath);
 
     /// <summary>Everything that divco writes into a sweep's folder, by its path there. The folder itself is ".".</summary>
     [GeneratedRegex(
@@ -130,6 +135,9 @@ public sealed record WorkingFile(string Path) : DeletionRequest(Path);
 /// <summary>A pack of images in the cache.</summary>
 /// <param name="HasSource">True if the files from which the pack was made still exist. Otherwise it's data, not cache.</param>
 public sealed record CachedPack(string Path, bool HasSource) : DeletionRequest(Path);
+
+/// <summary>A file that a client has sent, or a part of one.</summary>
+public sealed record StoredUpload(string Path, bool IsNeeded) : DeletionRequest(Path);
 
 /// <summary>A folder with a random name that divco created for work in progress.</summary>
 public sealed record WorkingFolder(string Path) : DeletionRequest(Path);

@@ -10,6 +10,9 @@ public static class DiskRoom
     private const int NoSpace = 28,
         OverQuota = 122;
 
+    /// <summary>Returns the bytes that packs leave free for checkpoints on the disk of a path.</summary>
+    public static long FindReserve(string path) => Math.Min(new DriveInfo(path).TotalSize / 20, 4_000_000_000);
+
     /// <summary>Returns whether a folder has room for this many bytes.</summary>
     public static bool Has(string folder, int bytes)
     {

@@ -1,9 +1,10 @@
+using System.Text.RegularExpressions;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Protocol;
 
 /// <summary>The folder of one sweep in the results. Its spec.yaml has the complete spec, and shows that the folder belongs to a sweep.</summary>
-public sealed class SweepFolder(string path)
+public sealed partial class SweepFolder(string path)
 {
     public const string SpecName = "spec.yaml";
 
@@ -38,6 +39,26 @@ public sealed class SweepFolder(string path)
             );
         return isTaken ? $"{path} exists and has files that don't belong to a sweep" : null;
     }
+
+    /// <summary>Returns true if a path in a sweep's folder is one that divco writes, and not a temporary one. It can't lead out of the folder.</summary>
+    public static bool IsResult(string relativePath) =>
+        Deletion.IsOfSweep(relativePath) && !Temporary().IsMatch(relativePath);
+
+    /// <summary>Lists the paths of all files that <see cref="IsResult"/> accepts. Doesn't follow links.</summary>
+    public IEnumerable<string> ListResults() =>
+        Directory
+            .GetFiles(
+                path,
+                "*",
+                new EnumerationOptions
+                {
+                    RecurseSubdirectories = true,
+                    IgnoreInaccessible = false,
+                    AttributesToSkip = FileAttributes.ReparsePoint,
+                }
+            )
+            .Where(file => IsResult(Path.GetRelativePath(path, file)))
+            .Order(StringComparer.Ordinal);
 
     public async Task WriteSpec(SweepSpec spec)
     {
@@ -75,6 +96,9 @@ public sealed class SweepFolder(string path)
 
         return kept;
     }
+
+    [GeneratedRegex(@"(\A|/)\.|\p{Cc}|\.(next|tmp|deleting|[0-9a-f]{32})\z")]
+    private static partial Regex Temporary();
 
     /// <returns>The entries that stay.</returns>
     private List<string> DeleteEntries(string folder)

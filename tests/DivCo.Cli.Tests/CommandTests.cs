@@ -28,7 +28,7 @@ public sealed class CommandTests : IAsyncLifetime
 
     [Theory]
     [InlineData(new[] { "get", "demo" }, "demo running: 1 of 1 trials running")]
-    [InlineData(new[] { "get", "demo/0" }, "demo/0  picture     /results/demo/trials/0/samples/step-000100.png")]
+    [InlineData(new[] { "get", "demo/0" }, "download demo")]
     [InlineData(new[] { "list" }, "2026-11-23 12:00:00Z")]
     [InlineData(new[] { "stop", "demo" }, "demo stopped: the sweep Stopped")]
     [InlineData(new[] { "resume", "demo/0" }, "demo queued")]
@@ -236,7 +236,8 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.Equal(0, call.Code);
         Assert.Contains("demo/0 step 150/200 loss_d 1.25", call.Out);
         Assert.Contains("eta 0:25", call.Out);
-        Assert.Contains("demo/0  checkpoint  /results/demo/trials/0/checkpoints/step-000100-e1", call.Out);
+        Assert.Mentions(call.Out, "step-000100-e1", "download demo");
+        Assert.DoesNotContain("/results/demo", call.Out);
         Assert.EndsWith("demo succeeded: the sweep Succeeded\n", call.Out);
         Assert.Equal(["watch after 0", "watch after 0", "watch after 0"], _cluster.Calls);
     }

@@ -3,8 +3,10 @@ using System.Globalization;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
@@ -87,9 +89,42 @@ internal static class AddCommand
         }
 
         using var connection = SweepCommands.Connect(arguments);
+        await SendFilesAsync(connection, request, terminal, cancel);
         return SweepCommands.WriteState(
             await connection.Sweeps.AddTrialsAsync(request, ClusterConnection.WithCheckDeadline(cancel)),
             terminal
+        );
+    }
+
+    /// <summary>Sends the networks and images that the values name, and gives the request their names on the cluster.</summary>
+    private static async Task SendFilesAsync(
+        ClusterConnection connection,
+        AddTrialsRequest request,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var files = request
+            .Parameters.Where(one => one.Key == DatasetFields.Path || NetworkFields.Contains($"trial.{one.Key}"))
+            .Where(one => Path.Exists(one.Value.StringValue))
+            .ToList();
+        if (files.Count == 0)
+        {
+            return;
+        }
+
+        files.ForEach(file => file.Value.StringValue = Path.GetFullPath(file.Value.StringValue));
+        var sweep = await connection.Sweeps.GetAsync(
+            new() { Id = request.Id, WithoutTrials = true },
+            ClusterConnection.WithDeadline(cancel)
+        );
+        var spec = SweepExtension.Narrow(sweep.Spec, request.Parameters);
+        var sent =
+            SweepSpecRules.Check(spec).Count > 0
+                ? spec
+                : await SweepUpload.SendAsync(connection, spec, terminal, cancel);
+        files.ForEach(file =>
+            request.Parameters[file.Key] = sent.Parameters.GetValueOrDefault(file.Key)?.Values[0] ?? file.Value
         );
     }
 

@@ -72,7 +72,7 @@ internal static class DeleteCommand
         }
 
         terminal.Error.Write(
-            $"delete {sweep.Id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {Display.FormatPath(sweep.Status.Results)}? [y/N] "
+            $"delete {sweep.Id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}? [y/N] "
         );
         return Console.ReadLine()?.Trim().ToLowerInvariant() is "y" or "yes";
     }

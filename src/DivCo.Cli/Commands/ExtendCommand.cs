@@ -67,10 +67,7 @@ internal static class ExtendCommand
         request.Limits = limits.Equals(new Limits()) ? null : limits;
         if (arguments.GetValue(File) is { } path)
         {
-            request.Spec = SpecInput.Read(
-                SweepFile.Read(path, arguments.GetValue(Arguments.Server)!.IsLoopback),
-                terminal
-            );
+            request.Spec = SpecInput.Read(SweepFile.Read(path), terminal);
             if (request.Spec is null)
             {
                 return ExitCode.Usage;
@@ -87,7 +84,7 @@ internal static class ExtendCommand
         using var connection = SweepCommands.Connect(arguments);
         if (request.Spec is not null)
         {
-            request.Spec = await NetworkUpload.SendAsync(connection, request.Spec, cancel);
+            request.Spec = await SweepUpload.SendAsync(connection, request.Spec, terminal, cancel);
         }
 
         return SweepCommands.WriteState(

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -10,7 +11,7 @@ using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The commands <c>submit</c>, <c>watch</c>, <c>get</c>, <c>list</c>, <c>stop</c> and <c>resume</c>.</summary>
+/// <summary>The commands <c>submit</c>, <c>download</c>, <c>watch</c>, <c>get</c>, <c>list</c>, <c>stop</c> and <c>resume</c>.</summary>
 internal static class SweepCommands
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
@@ -24,18 +25,22 @@ internal static class SweepCommands
 
         using var connection = Connect(arguments);
         var id = SpecInput.Id(arguments, spec);
+        var request = new SubmitRequest
+        {
+            Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
+            Id = id,
+            Fresh = arguments.GetValue(Arguments.Fresh),
+        };
         try
         {
-            var request = new SubmitRequest
+            var sweep = await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel));
+            WriteState(sweep, terminal);
+            if (!terminal.Json && !sweep.IsOnThisMachine())
             {
-                Spec = await NetworkUpload.SendAsync(connection, spec, cancel),
-                Id = id,
-                Fresh = arguments.GetValue(Arguments.Fresh),
-            };
-            return WriteState(
-                await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel)),
-                terminal
-            );
+                terminal.WriteInfo($"to follow it: {Display.Program} watch {id}; {Display.AdviseDownload(sweep)}");
+            }
+
+            return ExitCode.Ok;
         }
         catch (RpcException failure) when (RpcFailure.IsUnreachable(failure) && !cancel.IsCancellationRequested)
         {
@@ -45,6 +50,27 @@ internal static class SweepCommands
                 $"the sweep may have arrived anyway; submit it again with --id {id}, which can't create a duplicate"
             );
         }
+    }
+
+    public static async Task<ExitCode> DownloadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var (id, results) = (arguments.GetValue(Arguments.Sweep)!, arguments.GetValue(Arguments.ToResults)!);
+        using var connection = Connect(arguments);
+        var request = new GetSweepRequest { Id = id, WithoutTrials = true };
+        var sweep = await connection.Sweeps.GetAsync(request, ClusterConnection.WithDeadline(cancel));
+        var files = await new Transfer(connection, terminal, cancel).DownloadAsync(id, results);
+        var folder = Path.Combine(results, id);
+        var remark = sweep.HasEnded() ? "" : $"; the sweep is still {Display.Format(sweep.Status.State)}";
+        terminal.WriteResult(
+            new JsonObject
+            {
+                ["id"] = id,
+                ["path"] = Path.GetFullPath(folder),
+                ["files"] = files,
+            },
+            $"{folder}: {Display.Count(files, "file")}{remark}\nto use its best trial: {Display.Program} generate {folder}"
+        );
+        return ExitCode.Ok;
     }
 
     public static async Task<ExitCode> WatchAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)

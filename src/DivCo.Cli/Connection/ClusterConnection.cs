@@ -72,7 +72,7 @@ internal sealed class ClusterConnection : IDisposable
 
     public ClusterService.ClusterServiceClient Cluster => new(Calls);
 
-    public NetworkService.NetworkServiceClient Networks => new(Calls);
+    public TransferService.TransferServiceClient Transfers => new(Calls);
 
     /// <summary>Returns options for a call that must finish within 30 s.</summary>
     public static CallOptions WithDeadline(CancellationToken cancel) => WithDeadline(_callTimeout, cancel);

@@ -166,7 +166,7 @@ internal static class Download
                 $"the server sent an invalid file name: '{Violation.Shorten(name)}'"
             );
 
-    private static void ThrowIfExists(string path)
+    public static void ThrowIfExists(string path)
     {
         if (Path.Exists(path))
         {

@@ -61,7 +61,7 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
 
         var request = new SubmitRequest
         {
-            Spec = await NetworkUpload.SendAsync(connection, spec, cancel),
+            Spec = await new Transfer(connection, terminal, cancel).UploadNetworksAsync(spec),
             Id = id,
             Fresh = fresh,
         };

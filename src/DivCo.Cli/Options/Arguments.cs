@@ -250,6 +250,13 @@ internal static class Arguments
         DefaultValueFactory = _ => ".",
     };
 
+    public static readonly Option<string> ToResults = new("--to")
+    {
+        Description = "Results folder to download into",
+        HelpName = "folder",
+        DefaultValueFactory = _ => UsualResults,
+    };
+
     public static readonly Option<string> CertificateFolder = new("--to")
     {
         Description = "Folder for the .crt and .key files of ca, silo and api; an existing ca is reused",

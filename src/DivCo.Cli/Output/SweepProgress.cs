@@ -79,7 +79,8 @@ internal static class SweepEvents
                 )
             )
             {
-                yield return $"{trial.Id} checkpoint {Display.FormatPath(checkpoint.Path)} {MetricNames.Diversity} {Terminal.FormatNumber(Diversity(checkpoint))}{FormatMetrics(checkpoint)}";
+                var place = after.IsOnThisMachine() ? Display.FormatPath(checkpoint.Path) : checkpoint.Name;
+                yield return $"{trial.Id} checkpoint {place} {MetricNames.Diversity} {Terminal.FormatNumber(Diversity(checkpoint))}{FormatMetrics(checkpoint)}";
             }
         }
     }

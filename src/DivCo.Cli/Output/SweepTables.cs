@@ -113,6 +113,7 @@ internal static class SweepTables
     {
         var console = terminal.CreateConsole();
         var trials = sweep.Status.Trials;
+        var isHere = sweep.IsOnThisMachine();
         onlyBest &= trials.Count > 1;
 
         // 1. Choose the trials that fit on the screen.
@@ -144,7 +145,12 @@ internal static class SweepTables
         {
             var hidden = trials.Count - shown.Count;
             var more = hidden > 0 ? $"{Display.Count(hidden, "more trial")}, and " : "";
-            terminal.Out.WriteLine($"{more}all checkpoints and pictures: divco get {sweep.Id} | less");
+            var command = isHere ? $"divco get {sweep.Id} | less" : $"divco download {sweep.Id}";
+            terminal.Out.WriteLine($"{more}all checkpoints and pictures: {command}");
+        }
+        else if (!isHere)
+        {
+            terminal.Out.WriteLine(Display.AdviseDownload(sweep));
         }
         else if (onlyBest)
         {
@@ -155,7 +161,7 @@ internal static class SweepTables
         terminal.Out.WriteLine($"{sweep.Id} {Display.Format(sweep.Status.State)}{reason}");
 
         IEnumerable<string> PlacesOf(Trial trial) =>
-            FormatPaths(trial, withFiles: !onlyBest || trial.Id == sweep.Status.Best);
+            FormatPaths(trial, withFiles: isHere && (!onlyBest || trial.Id == sweep.Status.Best));
     }
 
     /// <summary>Returns the number of lines that fit on the screen. A file has no limit.</summary>

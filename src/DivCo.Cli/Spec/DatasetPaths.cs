@@ -36,17 +36,6 @@ internal static class DatasetPaths
         return warnings;
     }
 
-    /// <summary>
-    /// Returns a copy of the file's spec in which the paths of image folders are resolved on this machine, even if the sweep is for other
-    /// machines.
-    /// </summary>
-    public static SweepSpec Resolved(SweepFile file)
-    {
-        var spec = file.Spec.Clone();
-        Resolve(spec, file.Path);
-        return spec;
-    }
-
     /// <summary>Returns an error for each image folder of a sweep that this machine doesn't have.</summary>
     public static IEnumerable<Violation> FindMissing(SweepSpec spec)
     {

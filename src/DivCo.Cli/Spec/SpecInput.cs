@@ -53,10 +53,8 @@ internal static class SpecInput
     public static SweepFile Load(ParseResult arguments)
     {
         var command = arguments.CommandResult.Command.Name;
-        var isFar = !arguments.GetValue(Arguments.Server)!.IsLoopback;
         var isForCluster = command == "submit" || (command != "run" && NamesOtherMachine(arguments));
-        var file = SweepFile.Read(arguments.GetValue(Arguments.File)!, local: !(isForCluster && isFar));
-        file = WithWorkers(file, arguments);
+        var file = WithWorkers(SweepFile.Read(arguments.GetValue(Arguments.File)!), arguments);
         var advice = command == "validate" ? "; if only a cluster has them, add --server with its address" : "";
         return isForCluster ? file : file.RequireFolders(advice);
     }

@@ -22,14 +22,13 @@ internal sealed record SweepFile(
     internal const string Kind = "Sweep";
 
     /// <summary>Reads and checks the file, and finds all errors at once. If the file isn't text, reports a single error, in line 1.</summary>
-    /// <param name="local">True if the servers are on this machine, so that paths of image folders can be relative to the file.</param>
     /// <exception cref="CommandException">The file doesn't exist or can't be read.</exception>
-    public static SweepFile Read(string path, bool local = true)
+    public static SweepFile Read(string path)
     {
         try
         {
             return ReadText(path) is { } text
-                ? Parse(path, text, local)
+                ? Parse(path, text)
                 : Unreadable(path, $"is larger than {YamlReader.MaxBytes} bytes");
         }
         catch (DecoderFallbackException)
@@ -78,7 +77,7 @@ internal sealed record SweepFile(
         return encoding.GetString(bytes).TrimStart('\uFEFF');
     }
 
-    public static SweepFile Parse(string path, string text, bool local = true)
+    public static SweepFile Parse(string path, string text)
     {
         var errors = new List<Finding>();
         var spec = new SweepSpec();
@@ -89,7 +88,7 @@ internal sealed record SweepFile(
 
         var reader = new SpecReader(errors);
         ReadEnvelope(tree, spec, reader);
-        var ambiguous = local ? DatasetPaths.Resolve(spec, path) : [];
+        var ambiguous = DatasetPaths.Resolve(spec, path);
         spec = WithNetworks(spec, path, reader);
         errors.AddRange(
             SweepSpecRules

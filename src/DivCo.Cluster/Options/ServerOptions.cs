@@ -86,6 +86,9 @@ internal sealed record ServerOptions
     /// <summary>Folder of the data sets. Null for the folder into which packages of the operating system install data sets.</summary>
     public string? DataRoot { get; init; }
 
+    /// <summary>Room for all networks and images that clients send.</summary>
+    public long UploadBytes { get; init; }
+
     /// <summary>
     /// Folder of the classifiers and real images' features for evaluations. With Redis, there is no data folder, so they are in the results folder.
     /// </summary>
@@ -108,7 +111,7 @@ internal sealed record ServerOptions
     public TrialFolders GetTrialFolders(TrialId trial) => TrialFolders.In(GetSweepFolder(trial.Sweep), trial.Index);
 
     /// <summary>Returns the path of a network that was exported from PyTorch. The file is named after the SHA-256 of its content.</summary>
-    public string NetworkFile(string sha256) => Path.Combine(Results, ".networks", $"{sha256}.pt2");
+    public string NetworkFile(string sha256) => Path.Combine(Results, UploadFolder.Name, $"{sha256}.pt2");
 
     private Uri At(int port) => new($"{(Tls is null ? "http" : "https")}://{new IPEndPoint(Advertise, port)}");
 }

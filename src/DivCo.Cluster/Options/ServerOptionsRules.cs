@@ -58,6 +58,7 @@ internal static class ServerOptionsRules
             IdleLimit = settings.IdleMinutes is { } minutes ? TimeSpan.FromMinutes(minutes) : null,
             StopAfterStep = settings.StopAfterStep,
             DataRoot = settings.Datasets,
+            UploadBytes = (long)(settings.UploadGigabytes * 1e9),
         };
         if (isForHere && options is { IdleLimit: not null, Devices.Count: 0 })
         {

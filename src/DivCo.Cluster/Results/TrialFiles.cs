@@ -117,7 +117,7 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
         {
             var chosen = Choose("checkpoint", name, [.. (await list()).Select(checkpoint => checkpoint.Name)]);
             var folder = Path.Combine(folders.Checkpoints, chosen);
-            if (OpenAll(folder) is { } files)
+            if (OpenAll(() => Directory.EnumerateFiles(folder).Order(StringComparer.Ordinal)) is { Count: > 0 } files)
             {
                 return files;
             }
@@ -133,13 +133,13 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
         }
     }
 
-    /// <returns>Null if the folder or one of its files is missing.</returns>
-    private static List<FileStream>? OpenAll(string folder)
+    /// <summary>Opens some files. Null if one of them or their folder is missing.</summary>
+    public static List<FileStream>? OpenAll(Func<IEnumerable<string>> paths)
     {
         List<FileStream> files = [];
         try
         {
-            foreach (var path in Directory.EnumerateFiles(folder).Order(StringComparer.Ordinal))
+            foreach (var path in paths())
             {
                 files.Add(FileStreaming.Open(path));
             }
@@ -150,7 +150,7 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
             return null;
         }
 
-        return files.Count > 0 ? files : null;
+        return files;
     }
 
     /// <summary>Returns the wanted name if it's there, or the last name if none is wanted.</summary>

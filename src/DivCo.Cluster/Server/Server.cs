@@ -383,12 +383,14 @@ internal static class Server
     {
         builder.Services.AddAccess(options);
         builder.Services.AddSingleton<AccessLogInterceptor>();
+        builder.Services.AddSingleton(new UploadFolder(options.Results, TimeProvider.System));
+        builder.Services.AddHostedService<UploadCleanup>();
         builder
             .Services.AddGrpc()
             .AddServiceOptions<SweepService>(Guard)
             .AddServiceOptions<CheckpointService>(Guard)
             .AddServiceOptions<ClusterService>(Guard)
-            .AddServiceOptions<NetworkService>(Guard);
+            .AddServiceOptions<TransferService>(Guard);
         builder.Services.AddGrpcReflection();
 
         static void Guard<T>(Grpc.AspNetCore.Server.GrpcServiceOptions<T> service)

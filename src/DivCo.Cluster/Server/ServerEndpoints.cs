@@ -80,7 +80,7 @@ internal static class ServerEndpoints
                     api.MapGrpcService<SweepService>();
                     api.MapGrpcService<CheckpointService>();
                     api.MapGrpcService<ClusterService>();
-                    api.MapGrpcService<NetworkService>();
+                    api.MapGrpcService<TransferService>();
                     api.MapGrpcReflectionService();
                     api.MapGrpcHealthChecksService();
                 }

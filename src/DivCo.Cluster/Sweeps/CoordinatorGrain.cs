@@ -167,6 +167,15 @@ internal sealed class CoordinatorGrain(
         return new SweepChange(last) { KeptFiles = await DeleteResults() };
     }
 
+    public Task SavePlaces(SweepSpec given) =>
+        Task.Run(() => new DatasetPlaces(options.GetSweepFolder(Id)).Save(given));
+
+    public async Task<bool> FlushFiles()
+    {
+        await _files.Flush();
+        return State.Spec is not null;
+    }
+
     public Task Notify(int trial)
     {
         _live.Notify(trial);

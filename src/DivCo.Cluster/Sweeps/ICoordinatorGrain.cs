@@ -53,6 +53,12 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
     Task<SweepChange> Add(AddTrialsRequest request);
 
+    /// <summary>Saves where a user's spec has the sweep's images. A gateway can't write the sweep's folder itself.</summary>
+    Task SavePlaces(SweepSpec given);
+
+    /// <summary>Waits until the files that are being written to the sweep's folder are complete. Returns false if the sweep doesn't exist.</summary>
+    Task<bool> FlushFiles();
+
     /// <summary>Returns the checkpoints that are kept for one trial, oldest first. Null if there is no such trial.</summary>
     [AlwaysInterleave]
     Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial);

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
@@ -14,13 +15,7 @@ internal static class SweepDatasets
     private static readonly string[] _fields =
     [
         "task",
-        "dataset.name",
-        "dataset.path",
-        "dataset.crop",
-        "dataset.load_size",
-        "dataset.flip",
-        "dataset.subfolders",
-        "dataset.direction",
+        .. ParameterPath.All.Where(path => path.StartsWith("dataset.", StringComparison.Ordinal)),
         "model.image_size",
         "model.input_channels",
         "model.channels",

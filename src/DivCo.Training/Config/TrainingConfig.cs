@@ -402,7 +402,7 @@ public sealed record DatasetConfig
 
     [Setting(
         "dataset.path",
-        "Folder of the images for image-folder: absolute, relative to the sweep file, or relative to DIVCO_DATA. Other machines look for it below their own DIVCO_DATA.",
+        "Folder of the images for image-folder: absolute, relative to the sweep file, or relative to DIVCO_DATA. divco submit sends it, unless the path is relative to DIVCO_DATA.",
         OtherNames = ["data_dir", "dataroot", "data_path", "data_root"]
     )]
     public string? Path { get; init; }

@@ -24,9 +24,10 @@ public static class DatasetCatalog
     /// <summary>Names that <see cref="Open(DatasetRequest)"/> accepts.</summary>
     public static IReadOnlyList<string> Names { get; } = KnownDataset.Names(_ => true);
 
-    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder or a pack.</summary>
+    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder, a pack or an upload.</summary>
     public static bool Exists(string path) =>
-        Directory.Exists(path) || (path.EndsWith(Pack.Ending, StringComparison.Ordinal) && File.Exists(path));
+        Directory.Exists(path)
+        || (Path.GetExtension(path) is Pack.Ending or UploadedImages.Ending && File.Exists(path));
 
     /// <summary>Returns the size of the packs that these data sets need in the cache, without reading images. Leaves out sets that are missing.</summary>
     public static long CountCacheBytes(IEnumerable<DatasetRequest> requests)

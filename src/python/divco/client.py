@@ -14,7 +14,7 @@ import grpc
 from google.protobuf import json_format
 
 from .v1 import checkpoint_service_pb2 as checkpoints
-from .v1 import checkpoint_service_pb2_grpc, sweep_pb2, sweep_service_pb2_grpc
+from .v1 import checkpoint_service_pb2_grpc, cluster_service_pb2, cluster_service_pb2_grpc, sweep_pb2, sweep_service_pb2_grpc
 from .v1 import sweep_service_pb2 as sweeps
 
 ENDED = (sweep_pb2.STATE_STOPPED, sweep_pb2.STATE_SUCCEEDED, sweep_pb2.STATE_FAILED)
@@ -123,9 +123,9 @@ class Client:
         server = server or os.environ.get("DIVCO_SERVER") or "http://127.0.0.1:7400"
         ca, token = ca or os.environ.get("DIVCO_CA"), token or os.environ.get("DIVCO_TOKEN")
         address = urllib.parse.urlsplit(server if "://" in server else f"{'https' if ca else 'http'}://{server}")
-        self._is_local = address.hostname in ("localhost", "127.0.0.1", "::1")
+        is_local = address.hostname in ("localhost", "127.0.0.1", "::1")
         options = [("grpc.max_receive_message_length", 512 << 20)]
-        if self._is_local:
+        if is_local:
             options.append(("grpc.enable_http_proxy", 0))  # a proxy can't reach this machine's loopback, and must not see the token
         if address.scheme == "https":
             credentials = grpc.ssl_channel_credentials(pathlib.Path(ca).read_bytes() if ca else None)
@@ -134,15 +134,18 @@ class Client:
             self._channel = grpc.secure_channel(address.netloc, credentials, options)
         else:
             self._channel = grpc.insecure_channel(address.netloc, options)
-            if self._is_local:
+            if is_local:
                 self._channel = grpc.intercept_channel(self._channel, _Bearer(token, address.port or 80))
         self._sweeps = sweep_service_pb2_grpc.SweepServiceStub(self._channel)
         self._checkpoints = checkpoint_service_pb2_grpc.CheckpointServiceStub(self._channel)
 
     def submit(self, spec, id=""):
-        """Submits a sweep file, or a dictionary with the same content. If the id and the spec are those of an earlier sweep, returns that sweep."""
+        """Submits a sweep file, or a dictionary with the same content. If the id and the spec are those of an earlier sweep, returns that sweep.
+
+        Raises ValueError if the images are only on this machine. The command `divco submit` sends them, and networks too.
+        """
         try:
-            message = json_format.ParseDict(_read(spec, self._is_local), sweep_pb2.SweepSpec())
+            message = json_format.ParseDict(_read(spec, self._locate), sweep_pb2.SweepSpec())
         except json_format.ParseError as error:
             raise json_format.ParseError("".join(map(_reveal, str(error)))) from None
         return Sweep(self, self._sweeps.Submit(sweeps.SubmitRequest(spec=message, id=id), timeout=SUBMIT_TIMEOUT).id)
@@ -164,6 +167,18 @@ class Client:
             page = answer.next_page_token
             if not page:
                 return _table(rows, "id")
+
+    def _locate(self, path, folder):
+        """Returns the path under which the server finds images. Its address doesn't show whether it shares this disk, so ask it."""
+        here = os.path.abspath(folder / path)
+        if not os.path.exists(here):
+            return path
+        stat = os.stat(here)
+        times = (f"{time // 10**9}.{time % 10**9}" for time in (stat.st_ctime_ns, stat.st_mtime_ns))
+        probe = cluster_service_pb2.FindProbeRequest(path=here, version=f"{stat.st_ino} {stat.st_size} {' '.join(times)}")
+        if not cluster_service_pb2_grpc.ClusterServiceStub(self._channel).FindProbe(probe, timeout=TIMEOUT).found:
+            raise ValueError(f"dataset.path: the server can't read {here}, and this client can't send images; run 'divco submit FILE --id ID', and then use Client.sweep(ID)")
+        return here
 
     def close(self):
         self._channel.close()
@@ -305,7 +320,7 @@ class Picture:
         return self.png
 
 
-def _read(spec, is_local):
+def _read(spec, locate):
     """Returns the fields of a SweepSpec, from a sweep file or a dictionary. The dictionary may have the form of the file or of the message."""
     folder = pathlib.Path.cwd()
     if not isinstance(spec, dict):
@@ -324,8 +339,9 @@ def _read(spec, is_local):
         if "values" in parameter:
             parameter["values"] = [float(value) if isinstance(value, str) and re.fullmatch(r"[-+]?\d+(\.\d*)?[eE][-+]?\d+", value) else value for value in parameter["values"]]
 
-    # If the server is on this machine, it can read a folder beside the file.
-    dataset = fields.get("trial", {}).get("dataset", {})
-    if is_local and "path" in dataset and (folder / dataset["path"]).is_dir():
-        dataset["path"] = str(folder / dataset["path"])
+    dataset, searched = fields.get("trial", {}).get("dataset", {}), fields.get("parameters", {}).get("dataset.path", {})
+    if "path" in dataset:
+        dataset["path"] = locate(dataset["path"], folder)
+    if "values" in searched:
+        searched["values"] = [locate(path, folder) for path in searched["values"]]
     return fields

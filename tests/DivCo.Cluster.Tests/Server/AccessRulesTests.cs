@@ -35,6 +35,7 @@ public sealed class AccessRulesTests
                 SweepServiceReflection.Descriptor,
                 CheckpointServiceReflection.Descriptor,
                 ClusterServiceReflection.Descriptor,
+                TransferServiceReflection.Descriptor,
             ]
         from service in file.Services
         from method in service.Methods
@@ -54,7 +55,6 @@ public sealed class AccessRulesTests
                     or "FindProbe"
                     or "GetTrial"
                     or "History"
-                    or "Decisions"
                     or "List"
                     or "Watch"
                     or "Logs"

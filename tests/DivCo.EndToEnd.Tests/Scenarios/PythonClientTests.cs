@@ -40,6 +40,13 @@ public sealed class PythonClientTests
             )
         );
 
+        // The server is on this machine, but doesn't read its files for a token.
+        Directory.CreateDirectory(Path.Combine(scenario.Folder, "photos"));
+        var photos = scenario.Write("photos.json", Spec.Replace("\"modes\"", "\"image-folder\", \"path\": \"photos\""));
+        var refused = Run(scenario, wheel, scenario.Identity.Token, photos, target, server);
+        Assert.NotEqual(0, await refused.WaitForExit());
+        Assert.Mentions(refused.Errors.Lines[^1], "ValueError", "photos", "divco submit");
+
         var stranger = Run(
             scenario,
             wheel,

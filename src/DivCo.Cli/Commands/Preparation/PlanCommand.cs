@@ -34,7 +34,7 @@ internal static class PlanCommand
             return ExitCode.Usage;
         }
 
-        var spec = SweepDefaults.Apply(DatasetPaths.Resolved(file));
+        var spec = SweepDefaults.Apply(file.Spec);
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {

@@ -38,7 +38,7 @@ internal static class ValidateCommand
         var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
         var (imageCheckCode, images) = written.HasUsableDataset
             ? await ImageCheck.RunAsync(
-                DatasetPaths.Resolved(written),
+                written.Spec,
                 terminal,
                 cancel,
                 preview,

@@ -44,7 +44,7 @@ internal static class CheckpointCommands
                             : Show(checkpoint, MetricNames.EnergyDistance),
                         Show(checkpoint, MetricNames.Diversity),
                         checkpoint.WeightsSha256,
-                        Display.FormatPath(checkpoint.Path),
+                        Display.FormatResult(checkpoint.Path, checkpoint.TrialId),
                     ]
             )
         );

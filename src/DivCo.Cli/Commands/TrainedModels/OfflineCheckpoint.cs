@@ -3,12 +3,14 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -139,7 +141,19 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var path = given is null
             ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(Config, Split.Train, DataRoot), Manifest.DatasetSha256)
             : Path.GetFullPath(given);
-        return this with { Config = Config with { Dataset = Config.Dataset with { Path = path } } };
+        if (
+            given is null
+            && DatasetFields.SplitUpload(Config.Dataset.Path ?? "") is (var origin, not null)
+            && !DatasetCatalog.Exists(path!)
+        )
+        {
+            path = origin; // the upload is on the cluster, but this may be the machine that sent it
+        }
+
+        return this with
+        {
+            Config = Config with { Dataset = Config.Dataset with { Path = path } },
+        };
     }
 
     /// <summary>Returns the images that the trial was trained on, or those held back for testing.</summary>
@@ -184,23 +198,32 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         CancellationToken cancel
     )
     {
+        var (name, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
+        var results = File.Exists(Path.Combine(name, SweepFiles.Summary)) ? ResultsReader.FolderOf(name) : null;
+
         // A sweep is often named like the folder of its images.
-        if (Directory.Exists(text) && (!SweepId.IsValid(text) || File.Exists(Path.Combine(text, TrialName))))
+        if (
+            results is null
+            && Directory.Exists(text)
+            && (!SweepId.IsValid(text) || File.Exists(Path.Combine(text, TrialName)))
+        )
         {
             return (Path.GetFullPath(text), null);
         }
 
-        var (name, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
+        name = results is null ? name : Path.GetRelativePath(results, name).TrimEnd('/');
         var isTrial = TrialId.TryParse(name, out var id);
         if (!isTrial && !SweepId.IsValid(name))
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected a checkpoint folder, <sweep> or <sweep>/<index>, optionally with @<step> or @best"
+                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected the folder of a checkpoint or a sweep, <sweep> or <sweep>/<index>, optionally with @<step> or @best"
             );
         }
 
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = results is null
+            ? SweepCommands.Connect(arguments)
+            : new ClusterConnection(results, arguments.GetValue(Arguments.Server)!);
         var sweep = await connection.Sweeps.GetAsync(
             new() { Id = isTrial ? id.Sweep : name, WithoutTrials = true },
             ClusterConnection.WithDeadline(cancel)

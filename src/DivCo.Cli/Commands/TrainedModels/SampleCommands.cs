@@ -25,7 +25,7 @@ internal static class SampleCommands
         terminal.WriteTable(
             "no pictures yet",
             ["picture", "path"],
-            samples.Select(sample => (string[])[sample.Name, Display.FormatPath(sample.Path)])
+            samples.Select(sample => (string[])[sample.Name, Display.FormatResult(sample.Path, sample.TrialId)])
         );
         return ExitCode.Ok;
     }

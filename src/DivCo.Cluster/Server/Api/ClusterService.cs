@@ -3,6 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -50,8 +51,14 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         return response;
     }
 
-    public override Task<FindProbeResponse> FindProbe(FindProbeRequest request, ServerCallContext context) =>
-        Task.FromResult(new FindProbeResponse { Found = FolderProbe.IsIn(options.Results, request.Id) });
+    public override Task<FindProbeResponse> FindProbe(FindProbeRequest request, ServerCallContext context)
+    {
+        var isOwner = AccessGate.CallerOf(context.GetHttpContext()).IsOwner;
+        var hasImages = isOwner && request.Path != "" && UploadedImages.VersionOf(request.Path) == request.Version;
+        return Task.FromResult(
+            new FindProbeResponse { Found = hasImages || FolderProbe.IsIn(options.Results, request.Id) }
+        );
+    }
 
     public override Task<Access> GetAccess(GetAccessRequest request, ServerCallContext context)
     {

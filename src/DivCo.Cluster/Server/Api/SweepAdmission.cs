@@ -1,17 +1,24 @@
 using DivCo.Cluster.Commands;
+using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>The checks that a sweep must pass before it gets new trials, whether by submit, add or extend.</summary>
-internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
+internal sealed class SweepAdmission(
+    IGrainFactory grains,
+    ServerOptions options,
+    UploadFolder uploads,
+    TimeProvider time
+)
 {
     /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
     private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
@@ -29,18 +36,18 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
         var isOwner = AccessGate.CallerOf(context.GetHttpContext()).IsOwner;
         var admitted = existing is null ? [] : DatasetBounds.Check(existing.Spec, isOwner);
-        Refuse([.. DatasetBounds.Check(spec, isOwner).Except(admitted), .. FindMissingNetworks(spec)]);
+        Refuse([
+            .. DatasetBounds.Check(spec, isOwner).Except(admitted),
+            .. await RenewUploads(spec, context.CancellationToken),
+        ]);
 
         try
         {
-            var (began, folder) = (time.GetTimestamp(), options.GetSweepFolder(id));
-            var places = new DatasetPlaces(folder);
-            await CheckData(
-                spec,
-                new DatasetRecord(folder, options.DataRoot),
-                places.FindMoved(spec),
-                context.CancellationToken
-            );
+            var (began, places) = (time.GetTimestamp(), new DatasetPlaces(options.GetSweepFolder(id)));
+            if (await CheckDataWhereItIs(id, spec) is { } fault)
+            {
+                throw new DatasetException(fault);
+            }
 
             var located = spec.Clone();
             DatasetFields.Replace(located, (_, path) => places.List(path, options.DataRoot)[0]);
@@ -61,30 +68,62 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
         }
     }
 
-    private IEnumerable<Violation> FindMissingNetworks(SweepSpec spec) =>
-        from network in NetworkFields.ValuesIn(spec)
-        where !NetworkFields.IsHash(network.Value) || !File.Exists(options.NetworkFile(network.Value))
-        select new Violation(
-            network.Field,
-            $"this cluster has no network '{network.Value}'; submit the sweep with divco, which uploads its files, or call NetworkService.Upload"
-        );
+    /// <summary>Keeps the uploads of a spec until its sweep mentions them, and returns an error for each missing one.</summary>
+    private async Task<List<Violation>> RenewUploads(SweepSpec spec, CancellationToken cancel)
+    {
+        List<Violation> missing = [];
+        var images =
+            from one in DatasetFields.PathsIn(spec)
+            where DatasetFields.IsUpload(one.Path)
+            select (one.Field, one.Path, DatasetFields.SplitUpload(one.Path).Sha256 + UploadedImages.Ending);
+        var networks = NetworkFields.ValuesIn(spec).Select(one => (one.Field, one.Value, $"{one.Value}.pt2"));
+        foreach (var (field, value, name) in networks.Concat(images))
+        {
+            if (!UploadFolder.IsName(name) || !await uploads.Renew(name, cancel))
+            {
+                missing.Add(
+                    new(
+                        field,
+                        $"this cluster doesn't have '{value}'; submit the sweep with divco submit, which sends its files"
+                    )
+                );
+            }
+        }
+
+        return missing;
+    }
 
     /// <summary>
-    /// Reports a missing, damaged or changed data set before any trial starts. If checking a large image folder takes too long, the trials report its errors
-    /// when they start. A gateway has no data sets, so it also leaves the check to the trials.
+    /// Calls <see cref="CheckData"/> on a server that has the data. A gateway only has uploads, so it asks a worker for other data sets. If no
+    /// worker answers, the trials report errors when they start.
     /// </summary>
-    /// <param name="moved">The result of <see cref="DatasetPlaces.FindMoved"/>.</param>
-    private async Task CheckData(
-        SweepSpec spec,
-        DatasetRecord record,
-        IReadOnlyDictionary<string, string> moved,
-        CancellationToken call
-    )
+    private async Task<string?> CheckDataWhereItIs(string id, SweepSpec spec)
     {
-        if (options.Role == ServerRole.Gateway)
+        var isSent = DatasetFields.PathsIn(spec) is [_, ..] paths && paths.All(one => DatasetFields.IsUpload(one.Path));
+        if (options.Role != ServerRole.Gateway || isSent)
         {
-            return;
+            return await CheckData(id, spec, options, time);
         }
+
+        try
+        {
+            var worker = (await grains.GetGrain<IDevicePoolGrain>(0).List()).MinBy(use => use.TrialId is not null);
+            return worker is null ? null : await grains.GetGrain<IDataCheckGrain>(worker.Device.Id).Check(id, spec);
+        }
+        catch (Exception e) when (e is OrleansException or TimeoutException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Returns the error of a missing, damaged or changed data set. Null if there is none, or if checking a large image folder takes too long. The
+    /// trials then report its errors when they start.
+    /// </summary>
+    public static async Task<string?> CheckData(string id, SweepSpec spec, ServerOptions options, TimeProvider time)
+    {
+        var folder = options.GetSweepFolder(id);
+        var (record, moved) = (new DatasetRecord(folder, options.DataRoot), new DatasetPlaces(folder).FindMoved(spec));
 
         // The files don't depend on the image size, so check each folder only once, in the variant with the strictest requirements.
         var sets = SweepDatasets
@@ -109,9 +148,13 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
                     },
                     ended
                 )
-                .WaitAsync(_checkTimeout, time, call);
+                .WaitAsync(_checkTimeout, time);
+            return null;
         }
-        catch (TimeoutException) { }
+        catch (Exception e) when (e is TimeoutException or DatasetException)
+        {
+            return (e as DatasetException)?.Message;
+        }
         finally
         {
             await timeout.CancelAsync();
@@ -162,4 +205,18 @@ internal sealed class SweepAdmission(ServerOptions options, TimeProvider time)
                 text.Replace(Path.GetFileName(options.NetworkFile(network)), "the network", StringComparison.Ordinal)
             );
     }
+}
+
+/// <summary>The grain that checks a sweep's data on a worker's server, for a gateway. Its key is the id of a device.</summary>
+public interface IDataCheckGrain : IGrainWithStringKey
+{
+    /// <inheritdoc cref="SweepAdmission.CheckData"/>
+    [Orleans.Concurrency.AlwaysInterleave]
+    Task<string?> Check(string id, SweepSpec spec);
+}
+
+[DevicePlacement]
+internal sealed class DataCheckGrain(ServerOptions options, TimeProvider time) : Grain, IDataCheckGrain
+{
+    public Task<string?> Check(string id, SweepSpec spec) => SweepAdmission.CheckData(id, spec, options, time);
 }

@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
@@ -14,13 +13,14 @@ namespace DivCo.Cluster.Server;
 internal sealed class SweepService(
     IGrainFactory grains,
     ServerOptions options,
+    UploadFolder uploads,
     TimeProvider time,
     IHostApplicationLifetime lifetime
 ) : Protocol.V1.SweepService.SweepServiceBase
 {
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
-    private readonly SweepAdmission _admission = new(options, time);
+    private readonly SweepAdmission _admission = new(grains, options, uploads, time);
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
@@ -52,7 +52,7 @@ internal sealed class SweepService(
             await GetForChange(id, context); // only those who may change a sweep may say where its images are
         }
 
-        SavePlaces(id, spec);
+        await SavePlaces(id, spec);
         return await Get(id);
     }
 
@@ -159,7 +159,7 @@ internal sealed class SweepService(
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
-        SavePlaces(sweep.Id, spec ?? sweep.Spec);
+        await SavePlaces(sweep.Id, spec ?? sweep.Spec);
         return await Change(sweep.Id, context, (coordinator, _) =>
             coordinator.Extend(
                 spec is null ? null : known,
@@ -182,36 +182,13 @@ internal sealed class SweepService(
         var sweep = await GetForChange(RequireValidId(request.Id), context);
         var spec = SweepExtension.Narrow(sweep.Spec, request.Parameters);
         var known = await _admission.Check(sweep.Id, spec, sweep, context);
-        SavePlaces(sweep.Id, spec);
+        await SavePlaces(sweep.Id, spec);
         if (!known.Equals(spec))
         {
             request.Parameters[DatasetFields.Path] = known.Parameters[DatasetFields.Path].Values[0];
         }
 
         return await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request));
-    }
-
-    public override async Task Decisions(
-        DecisionsRequest request,
-        IServerStreamWriter<FileChunk> responseStream,
-        ServerCallContext context
-    )
-    {
-        await Get(RequireValidId(request.Id), withTrials: false);
-        var path = Path.Combine(options.GetSweepFolder(request.Id), DecisionFile.Name);
-        await (
-            File.Exists(path)
-                ? responseStream.WriteAll(
-                    FileStreaming.Read(path, FileStreaming.Open(path), context.CancellationToken),
-                    context.CancellationToken
-                )
-                : throw new RpcException(
-                    new Grpc.Core.Status(
-                        StatusCode.NotFound,
-                        $"{request.Id} has no {DecisionFile.Name} in its results folder"
-                    )
-                )
-        );
     }
 
     public override Task Logs(
@@ -300,7 +277,7 @@ internal sealed class SweepService(
             : sweep;
     }
 
-    private void SavePlaces(string id, SweepSpec given) => new DatasetPlaces(options.GetSweepFolder(id)).Save(given);
+    private Task SavePlaces(string id, SweepSpec given) => GetCoordinator(id).SavePlaces(given);
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
         await GetCoordinator(id).Get(withTrials) ?? throw ApiErrors.NotFound(id);

@@ -46,17 +46,26 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
         }
     }
 
-    public override async Task ServerStreamingServerHandler<TRequest, TResponse>(
+    public override Task ServerStreamingServerHandler<TRequest, TResponse>(
         TRequest request,
         IServerStreamWriter<TResponse> responseStream,
         ServerCallContext context,
         ServerStreamingServerMethod<TRequest, TResponse> continuation
-    )
+    ) => RunStream(() => continuation(request, responseStream, context));
+
+    public override Task DuplexStreamingServerHandler<TRequest, TResponse>(
+        IAsyncStreamReader<TRequest> requestStream,
+        IServerStreamWriter<TResponse> responseStream,
+        ServerCallContext context,
+        DuplexStreamingServerMethod<TRequest, TResponse> continuation
+    ) => RunStream(() => continuation(requestStream, responseStream, context));
+
+    private async Task RunStream(Func<Task> call)
     {
         ThrowIfRecordsLost();
         try
         {
-            await continuation(request, responseStream, context);
+            await call();
         }
         catch (Exception e) when (IsTransient(e))
         {

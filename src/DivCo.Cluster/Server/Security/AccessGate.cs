@@ -194,11 +194,16 @@ internal sealed class AccessLogInterceptor(AccessLog log) : Interceptor
     ) => RunLogged(context, request, () => continuation(request, context));
 
     /// <summary>Logs the call without the content of its requests, which arrive as a stream.</summary>
-    public override Task<TResponse> ClientStreamingServerHandler<TRequest, TResponse>(
+    public override Task DuplexStreamingServerHandler<TRequest, TResponse>(
         IAsyncStreamReader<TRequest> requestStream,
+        IServerStreamWriter<TResponse> responseStream,
         ServerCallContext context,
-        ClientStreamingServerMethod<TRequest, TResponse> continuation
-    ) => RunLogged(context, new Google.Protobuf.WellKnownTypes.Empty(), () => continuation(requestStream, context));
+        DuplexStreamingServerMethod<TRequest, TResponse> continuation
+    ) => RunLogged(context, new Google.Protobuf.WellKnownTypes.Empty(), async () =>
+        {
+            await continuation(requestStream, responseStream, context);
+            return true;
+        });
 
     private async Task<TResponse> RunLogged<TResponse>(
         ServerCallContext context,

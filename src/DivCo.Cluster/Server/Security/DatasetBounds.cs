@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Server;
 
@@ -9,29 +10,19 @@ namespace DivCo.Cluster.Server;
 /// </summary>
 internal static class DatasetBounds
 {
-    private const string Field = "dataset.path",
-        Anywhere = "/data";
+    private const string Anywhere = "/data";
 
     /// <param name="isOwner">
     /// True if the spec comes from the user who runs the server, on the same machine. That user may read everything that the server can read.
     /// </param>
-    public static IEnumerable<Violation> Check(SweepSpec spec, bool isOwner)
-    {
-        string?[] paths =
-        [
-            ParameterPath.Get(spec.Trial, Field) as string,
-            .. spec.Parameters.GetValueOrDefault(Field)?.Values.Select(value => value.StringValue) ?? [],
-        ];
-        return isOwner
-            ? []
-            : from path in paths.Distinct()
-            where !string.IsNullOrEmpty(path) && !IsBelow(path)
-            select new Violation(
-                spec.Parameters.ContainsKey(Field) ? $"parameters.{Field}" : $"trial.{Field}",
-                $"'{path}' is outside the server's folder of data sets, and only the user who runs the server may read other files; "
-                    + "put the images into the folder that --datasets names, and give their path relative to it"
-            );
-    }
+    public static IEnumerable<Violation> Check(SweepSpec spec, bool isOwner) =>
+        from one in DatasetFields.PathsIn(spec).DistinctBy(one => one.Path)
+        where !isOwner && one.Path != "" && !IsBelow(one.Path) && !DatasetFields.IsUpload(one.Path)
+        select new Violation(
+            spec.Parameters.ContainsKey(DatasetFields.Path) ? $"parameters.{DatasetFields.Path}" : one.Field,
+            $"'{one.Path}' is outside the server's folder of data sets, and only the user who runs the server may read other files; "
+                + "run divco submit on a machine that has the images, or put them into the folder that --datasets names, and give their path relative to it"
+        );
 
     private static bool IsBelow(string path) =>
         !Path.IsPathRooted(path)

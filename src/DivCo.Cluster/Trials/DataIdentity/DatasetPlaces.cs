@@ -1,5 +1,7 @@
+using DivCo.Cluster.Options;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
@@ -18,17 +20,19 @@ internal sealed class DatasetPlaces(string sweepFolder)
 
     /// <summary>
     /// Finds the paths in a user's spec that stand for images which the sweep knows under another path. In a sweep with one folder, that's any other
-    /// path. In a sweep that searches folders, it's a path that replaces a missing folder with the same last name.
+    /// path. In a sweep that searches folders, it's a path that replaces a missing folder with the same last name, or a folder that was sent again.
     /// </summary>
     /// <returns>The sweep's paths, by the user's paths.</returns>
     public IReadOnlyDictionary<string, string> FindMoved(SweepSpec spec)
     {
         var given = DatasetFields.PathsIn(spec).Select(one => one.Path).Distinct().ToList();
-        var replaced = _places.Where(place => !given.Contains(place.Name)).ToList();
+        var replaced = _places.Where(place => !given.Contains(place.Name)).DistinctBy(place => place.Name).ToList();
         Dictionary<string, string> moved = [];
         foreach (var path in given.Except(_places.Select(place => place.Name)))
         {
-            var old = replaced.Find(place => place.Given == path)
+            var old = replaced.Find(place =>
+                DatasetFields.SplitUpload(place.Given).Origin == DatasetFields.SplitUpload(path).Origin
+            )
                 ?? replaced.Find(place =>
                     spec.Trial.Dataset?.Path == path
                     || (LastName(place.Name) == LastName(path) && !DatasetCatalog.Exists(place.Given))
@@ -58,15 +62,14 @@ internal sealed class DatasetPlaces(string sweepFolder)
         foreach (var (_, path) in DatasetFields.PathsIn(spec))
         {
             var name = moved.GetValueOrDefault(path, path);
-            var place = new Place(name, path, Path.IsPathRooted(path) ? Path.GetRelativePath(sweepFolder, path) : null);
+            var isFolder = Path.IsPathRooted(path) && !DatasetFields.IsUpload(path);
+            var place = new Place(name, path, isFolder ? Path.GetRelativePath(sweepFolder, path) : null);
             var index = places.FindIndex(known => known.Name == name);
-            if (index < 0)
+            if (index < 0 || name != path)
             {
-                places.Add(place);
-            }
-            else if (name != path)
-            {
-                places[index] = place;
+                // Earlier uploads stay, because they may have the only packs for the settings of earlier trials.
+                places.RemoveAll(old => old.Name == name && (old.Given == path || !DatasetFields.IsUpload(old.Given)));
+                places.Insert(index < 0 ? places.Count : index, place);
             }
         }
 
@@ -79,16 +82,28 @@ internal sealed class DatasetPlaces(string sweepFolder)
     /// <summary>Lists the existing folders that may have the images of a path, the most likely first. If none exists, lists the missing one.</summary>
     public IReadOnlyList<string> List(string name, string? dataRoot)
     {
-        var place = Array.Find(_places, place => place.Name == name) ?? new Place(name, name, null);
-        var withSweep = place.FromSweep is { } relative ? Path.GetFullPath(relative, sweepFolder) : name;
+        string[] paths =
+        [
+            .. _places
+                .Where(place => place.Name == name)
+                .SelectMany(place =>
+                    new[] { place.Given, place.FromSweep is { } way ? Path.GetFullPath(way, sweepFolder) : place.Given }
+                )
+                .Append(name)
+                .Select(Resolve)
+                .Distinct(),
+        ];
         return
         [
-            .. new[] { place.Given, withSweep, name }
-                .Distinct()
-                .Where(path => DatasetCatalog.Exists(Path.Combine(dataRoot ?? "", path)))
-                .DefaultIfEmpty(place.Given),
+            .. paths.Where(path => DatasetCatalog.Exists(Path.Combine(dataRoot ?? "", path))).DefaultIfEmpty(paths[0]),
         ];
     }
+
+    /// <summary>Returns the file of an upload. Returns other paths unchanged.</summary>
+    public string Resolve(string path) =>
+        DatasetFields.SplitUpload(path).Sha256 is { } sha256
+            ? Path.GetFullPath(Path.Combine(sweepFolder, "..", UploadFolder.Name, sha256 + UploadedImages.Ending))
+            : path;
 
     /// <summary>Returns the path of the folder that has the images now, or else the most likely path. Null if the data set has no path.</summary>
     /// <param name="sha256">Hash of the images. Null if it isn't known yet.</param>
@@ -100,13 +115,13 @@ internal sealed class DatasetPlaces(string sweepFolder)
         }
 
         var paths = List(request.Path, request.DataRoot);
-        return paths.Count == 1 || sha256 is null ? paths[0] : paths.FirstOrDefault(HasImages, paths[0]);
+        return paths.Count == 1 ? paths[0] : paths.FirstOrDefault(HasImages, paths[0]);
 
         bool HasImages(string path)
         {
             try
             {
-                return DatasetCatalog.Open(request with { Path = path }).Sha256 == sha256;
+                return DatasetCatalog.Open(request with { Path = path }).Sha256 == sha256 || sha256 is null;
             }
             catch (DatasetException)
             {
@@ -118,9 +133,9 @@ internal sealed class DatasetPlaces(string sweepFolder)
     private static string LastName(string path) => Path.GetFileName(Path.TrimEndingDirectorySeparator(path));
 
     /// <param name="Name">The path in the sweep's spec.</param>
-    /// <param name="Given">The path that a user gave last.</param>
+    /// <param name="Given">A path that a user gave. The newest comes first.</param>
     /// <param name="FromSweep">
-    /// The way from the sweep's folder to the images, which stays the same if both move together. Null for images in DIVCO_DATA.
+    /// The way from the sweep's folder to the images, which stays the same if both move together. Null for uploads and images in DIVCO_DATA.
     /// </param>
     private sealed record Place(string Name, string Given, string? FromSweep);
 }

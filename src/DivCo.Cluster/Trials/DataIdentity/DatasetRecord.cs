@@ -45,8 +45,12 @@ internal sealed class DatasetRecord(string sweepFolder, string? dataRoot)
         var test = training with { Split = Split.Test, Flip = false };
         foreach (var known in Read(test) is null ? [training] : new[] { training, test })
         {
-            var place = knownAs is null ? Locate(known) : request.Path;
-            Compare(Read(known), DatasetCatalog.Open(known with { Path = place }), place);
+            var place = knownAs is null ? Locate(known) : new DatasetPlaces(sweepFolder).Resolve(request.Path!);
+            Compare(
+                Read(known),
+                DatasetCatalog.Open(known with { Path = place }),
+                knownAs is null ? place : request.Path
+            );
         }
     }
 

@@ -14,6 +14,11 @@ internal static class ImageFolder
     public static IImageSource Find(DatasetRequest request)
     {
         var root = RootOf(request);
+        if (root.EndsWith(UploadedImages.Ending, StringComparison.Ordinal) && File.Exists(root))
+        {
+            return UploadedImages.Find(root, request);
+        }
+
         return DataPack.IsAt(root) ? new DataPack(root, request) : new FolderSource(new FolderTree(root), request);
     }
 
@@ -36,7 +41,7 @@ internal static class ImageFolder
         if (!Path.IsPathRooted(request.Path) && string.IsNullOrEmpty(request.DataRoot))
         {
             throw new DatasetException(
-                $"dataset.path is {request.Path}, relative to DIVCO_DATA, but DIVCO_DATA is not set on this server; set it with --datasets, or use an absolute path (servers with access tokens don't accept absolute paths)."
+                $"dataset.path is {request.Path}, relative to DIVCO_DATA, but DIVCO_DATA is not set on this server; set it with --datasets, or let divco submit send the images: it does if they are next to the sweep file, or if the path is absolute."
             );
         }
 
@@ -46,7 +51,7 @@ internal static class ImageFolder
         return DatasetCatalog.Exists(root)
             ? root
             : throw new DatasetException(
-                $"dataset.path: there is no folder {root} on {Environment.MachineName}; every server needs the folder on its own machine."
+                $"dataset.path: there is no folder {root} on {Environment.MachineName}; every server needs the folder, unless divco submit sends it: it does if the folder is next to the sweep file, or if the path is absolute."
             );
     }
 }

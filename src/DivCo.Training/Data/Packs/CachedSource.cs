@@ -144,9 +144,11 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     /// <summary>Checks that the pack fits, and leaves some room for checkpoints on the same disk.</summary>
     private void RequireRoom(CacheFiles files)
     {
-        var disk = new DriveInfo(files.Folder);
         var written = new FileInfo(files.Unfinished) is { Exists: true } unfinished ? unfinished.Length : 0;
-        var (free, reserve) = (disk.AvailableFreeSpace + written, Math.Min(disk.TotalSize / 20, 4_000_000_000));
+        var (free, reserve) = (
+            new DriveInfo(files.Folder).AvailableFreeSpace + written,
+            DiskRoom.FindReserve(files.Folder)
+        );
         if (Bytes + reserve > free)
         {
             throw new IOException(

@@ -63,6 +63,34 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         return new PackIndex(rows, description, footer.Sha256);
     }
 
+    /// <summary>Reads the index of a pack, and checks each sample against both hashes of its row.</summary>
+    /// <inheritdoc cref="Read"/>
+    public static PackIndex Verify(Stream file)
+    {
+        var (index, buffer, crc) = (Read(file), new byte[1 << 20], new Crc32());
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        file.Position = 0;
+        foreach (var (number, row) in index.Rows.Index())
+        {
+            for (var left = index.Description.BytesOf(row.Height, row.Width); left > 0; left -= buffer.Length)
+            {
+                var bytes = buffer.AsSpan(0, (int)Math.Min(left, buffer.Length));
+                file.ReadExactly(bytes);
+                hash.AppendData(bytes);
+                crc.Append(bytes);
+            }
+
+            var sha256 = MemoryMarshal.Read<Digest>(hash.GetHashAndReset());
+            Require(
+                (sha256, crc.GetCurrentHashAsUInt32()) == (row.Sha256, row.Checksum),
+                $"is damaged: sample {number} doesn't match its row"
+            );
+            crc.Reset();
+        }
+
+        return index;
+    }
+
     public void Write(Stream file)
     {
         var json = JsonSerializer.SerializeToUtf8Bytes(Description, _json);

@@ -25,6 +25,9 @@ internal sealed class PackedImages(
 
     public SourceFacts Facts => facts;
 
+    /// <summary>Null if the cache couldn't take the pack.</summary>
+    public string? PackPath => pack?.Path;
+
     /// <inheritdoc cref="Dataset.Warning"/>
     public string? Warning { get; set; }
 

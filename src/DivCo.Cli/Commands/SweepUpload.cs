@@ -1,0 +1,114 @@
+using DivCo.Cli.Connection;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Sweeps;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Rules;
+using Grpc.Core;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>Sends the files of a sweep that a cluster doesn't have.</summary>
+internal static class SweepUpload
+{
+    /// <summary>Sends the networks, and the images at absolute paths that only this machine has.</summary>
+    /// <returns>The spec with the names under which the cluster has the files.</returns>
+    /// <exception cref="CommandException">A file can't be used, or the cluster refuses it.</exception>
+    public static async Task<SweepSpec> SendAsync(
+        ClusterConnection connection,
+        SweepSpec spec,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        // The address says nothing: a forwarded port looks like this machine.
+        List<string> own = [];
+        foreach (
+            var path in DatasetFields
+                .PathsIn(spec)
+                .Select(one => one.Path)
+                .Distinct()
+                .Where(Path.IsPathRooted)
+                .Where(DatasetCatalog.Exists)
+        )
+        {
+            var probe = new FindProbeRequest { Path = path, Version = UploadedImages.VersionOf(path) };
+            own.AddRange(
+                (await connection.Cluster.FindProbeAsync(probe, ClusterConnection.WithDeadline(cancel))).Found
+                    ? []
+                    : [path]
+            );
+        }
+
+        if (own.Count > 0 && await ImageCheck.RunAsync(spec, terminal, cancel) is (not ExitCode.Ok and var code, _))
+        {
+            throw new CommandException(code);
+        }
+
+        var sent = await new Transfer(connection, terminal, cancel).UploadNetworksAsync(spec);
+        foreach (var path in own)
+        {
+            var name = await SendImagesAsync(new Transfer(connection, terminal, cancel), spec, path, terminal, cancel);
+            DatasetFields.Replace(sent, (_, other) => other == path ? name : other);
+        }
+
+        return sent;
+    }
+
+    private static async Task<string> SendImagesAsync(
+        Transfer transfer,
+        SweepSpec spec,
+        string path,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var requests = SweepDatasets
+            .List(SweepDefaults.Apply(spec), dataRoot: null)
+            .Take(SweepDatasets.MaxChecked + 1)
+            .ToList();
+        if (requests.Count is 0 or > SweepDatasets.MaxChecked)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "parameters: images are prepared for each size before they are sent, so fields of dataset and model that change them need a short list of values, not a range"
+            );
+        }
+
+        var (list, packs) = await Task.Run(
+                () => UploadedImages.Prepare(requests.Where(one => one.Path == path)),
+                cancel
+            )
+            .WaitAsync(cancel);
+        var (name, size) = (Path.GetFileName(Path.TrimEndingDirectorySeparator(path)), (long)list.Length);
+        foreach (var (number, (sha256, pack)) in packs.Index())
+        {
+            await using var file = File.OpenRead(pack);
+            try
+            {
+                await transfer.UploadAsync(
+                    file,
+                    $"{name}-{number + 1}-of-{packs.Count}{UploadedImages.PackEnding}",
+                    sha256
+                );
+                size += file.Length;
+            }
+            catch (RpcException damaged) when (damaged.StatusCode == StatusCode.DataLoss)
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    damaged.Status.Detail,
+                    $"the file is {pack}; if it's in the cache, run divco cache --clear and try again"
+                );
+            }
+        }
+
+        var hash = await transfer.UploadAsync(new MemoryStream(list), name + UploadedImages.Ending);
+        terminal.WriteInfo(
+            $"the cluster has the images of {Display.FormatPath(path)}: {CountText.FormatBytes(size)}, of which {CountText.FormatBytes(transfer.Bytes)} had to be sent"
+        );
+        return DatasetFields.NameUpload(Path.TrimEndingDirectorySeparator(path), hash);
+    }
+}

@@ -1,0 +1,225 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+using Grpc.Core;
+
+namespace DivCo.Cli.Connection;
+
+/// <summary>Uploads and downloads that show their progress, and continue after the connection was lost.</summary>
+internal sealed class Transfer(ClusterConnection connection, Terminal terminal, CancellationToken cancel)
+{
+    private const int MaxRetries = 1000;
+
+    private static readonly TimeSpan _outageTimeout = TimeSpan.FromMinutes(1),
+        _stallTimeout = TimeSpan.FromMinutes(10);
+
+    private readonly Stopwatch _unchanged = new();
+    private string? _progress;
+
+    /// <summary>Number of bytes that were sent or received so far.</summary>
+    public long Bytes { get; private set; }
+
+    /// <returns>A copy of the spec with the SHA-256 of each network instead of its path.</returns>
+    /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
+    public async Task<SweepSpec> UploadNetworksAsync(SweepSpec spec)
+    {
+        Dictionary<string, string> sent = [];
+        foreach (
+            var (field, path) in NetworkFields
+                .ValuesIn(spec)
+                .Where(one => !NetworkFields.IsHash(one.Value))
+                .DistinctBy(one => one.Value)
+        )
+        {
+            try
+            {
+                await using var file = File.OpenRead(path);
+                sent[path] = await UploadAsync(file, Path.ChangeExtension(Path.GetFileName(path), ".pt2"));
+            }
+            catch (Exception e)
+                when (e
+                        is IOException
+                            or UnauthorizedAccessException
+                            or RpcException { StatusCode: StatusCode.FailedPrecondition }
+                )
+            {
+                throw new CommandException(
+                    ExitCode.Usage,
+                    $"{field}: {(e as RpcException)?.Status.Detail ?? e.Message}"
+                );
+            }
+        }
+
+        return NetworkFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
+    }
+
+    /// <summary>Sends a file, unless the cluster has it.</summary>
+    /// <param name="name">A name with the ending for the file's kind.</param>
+    /// <param name="sha256">The hash of a pack. Null for other files, whose hash is that of their bytes.</param>
+    /// <returns>The hash.</returns>
+    public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null)
+    {
+        var header = new FileChunk
+        {
+            File = name,
+            Size = (ulong)file.Length,
+            Sha256 = sha256 ?? FileTransfer.Hash(file),
+        };
+        await RetryAsync(async () =>
+        {
+            using var call = connection.Transfers.Upload(cancellationToken: cancel);
+            await FileTransfer.Send(
+                header,
+                file,
+                call.RequestStream,
+                call.ResponseStream,
+                Count("sending", header, file),
+                cancel
+            );
+            await call.RequestStream.CompleteAsync();
+            await call.ResponseStream.MoveNext(cancel);
+        });
+        return header.Sha256;
+    }
+
+    /// <summary>Downloads a sweep and its uploads into a results folder. The sweep's folder appears when all files are complete.</summary>
+    /// <returns>The number of files in the sweep's folder.</returns>
+    public async Task<int> DownloadAsync(string id, string results)
+    {
+        var target = Path.Combine(results, id);
+        Download.ThrowIfExists(target);
+        var parts = Directory.CreateDirectory(Path.Combine(results, $".download-{HashName(id)}")).FullName;
+        using var locked = File.Open(
+            Path.Combine(parts, "lock"),
+            FileMode.OpenOrCreate,
+            FileAccess.Write,
+            FileShare.None
+        );
+        HashSet<string> paths = [];
+        await RetryAsync(async () => paths = await ReceiveAsync(id, results, parts));
+
+        // The parts may include checkpoints that the sweep has dropped since an earlier attempt, so take only the current files.
+        var complete = Path.Combine(parts, $"{Guid.NewGuid():N}");
+        foreach (var path in paths)
+        {
+            var place = Path.Combine(IsUpload(path) ? results : complete, path);
+            Directory.CreateDirectory(Path.GetDirectoryName(place)!);
+            File.Move(Path.Combine(parts, HashName(path)), place, overwrite: true);
+        }
+
+        Directory.Move(Path.Combine(complete, id), target);
+        locked.Close(); // NFS can't delete a folder with an open file
+        Deletion.Delete(new WorkingFolder(parts));
+        return paths.Count(path => !IsUpload(path));
+    }
+
+    private static bool IsUpload(string path) =>
+        path.Split('/') is [UploadFolder.Name, var name] && UploadFolder.IsName(name);
+
+    private static string HashName(string text) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
+
+    /// <returns>The paths of the files that are now complete in <paramref name="parts"/>.</returns>
+    private async Task<HashSet<string>> ReceiveAsync(string id, string results, string parts)
+    {
+        HashSet<string> paths = [];
+        using var call = connection.Transfers.Download(cancellationToken: cancel);
+        await FileTransfer.Write(call.RequestStream, new() { SweepId = id }, call.ResponseStream, cancel);
+        while (await call.ResponseStream.MoveNext(cancel).WaitAsync(TimeSpan.FromHours(1), cancel))
+        {
+            var header = call.ResponseStream.Current;
+            var isResult =
+                header.File.Split('/', 2) is [var sweep, var inside] && sweep == id && SweepFolder.IsResult(inside);
+            if (!isResult && !IsUpload(header.File))
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"the server sent '{Violation.Shorten(header.File)}', which is not a file of {id}"
+                );
+            }
+
+            if (isResult || !File.Exists(Path.Combine(results, header.File)))
+            {
+                await using var part = File.Open(Path.Combine(parts, HashName(header.File)), FileMode.OpenOrCreate);
+                try
+                {
+                    var count = Count("receiving", header, part);
+                    await FileTransfer.Receive(
+                        header,
+                        part,
+                        call.ResponseStream,
+                        call.RequestStream,
+                        FileTransfer.Hash,
+                        count,
+                        cancel
+                    );
+                    paths.Add(header.File);
+                }
+                catch (InvalidDataException e)
+                {
+                    throw new CommandException(ExitCode.Failed, $"{header.File} {e.Message}; run the command again");
+                }
+            }
+
+            await FileTransfer.Write(call.RequestStream, new() { Offset = header.Size }, call.ResponseStream, cancel);
+        }
+
+        return paths;
+    }
+
+    private Action<int> Count(string verb, FileChunk header, Stream file) =>
+        bytes =>
+        {
+            Bytes += bytes;
+            var (done, all) = (CountText.FormatBytes(file.Position), CountText.FormatBytes((long)header.Size));
+            Show($"{verb} {Violation.Shorten(header.File)}: {done} of {all}", hasAdvanced: true);
+        };
+
+    private void Show(string progress, bool hasAdvanced)
+    {
+        if (hasAdvanced)
+        {
+            _unchanged.Restart();
+        }
+
+        ReadingScope.Report(_progress = progress);
+    }
+
+    /// <summary>Returns true if a connection that has worked broke. Depending on the moment, gRPC reports that with different codes.</summary>
+    private bool IsLoss(RpcException failure) =>
+        _progress is not null
+        && (RpcFailure.IsUnreachable(failure) || failure.StatusCode is StatusCode.Cancelled or StatusCode.Internal);
+
+    private async Task RetryAsync(Func<Task> attempt)
+    {
+        for (var losses = 0; ; await Task.Delay(TimeSpan.FromSeconds(1), cancel))
+        {
+            try
+            {
+                await attempt();
+                ReadingScope.Report("");
+                return;
+            }
+            catch (RpcException busy) when (busy.StatusCode == StatusCode.Aborted && _unchanged.Elapsed < _stallTimeout)
+            {
+                Show(busy.Status.Detail, hasAdvanced: busy.Status.Detail != _progress);
+            }
+            catch (RpcException lost) when (IsLoss(lost) && _unchanged.Elapsed < _outageTimeout && losses < MaxRetries)
+            {
+                ReadingScope.Report("");
+                if (losses++ == 0)
+                {
+                    terminal.WriteRemark(
+                        "the connection was lost; retrying for a minute; after that, the same command continues the transfer"
+                    );
+                }
+            }
+        }
+    }
+}
