@@ -239,7 +239,7 @@ public static class NetworkCheck
         if (inputs.Length > 1 && outputs is [{ shape: not [_, _, >= SmallestImage, _] }])
         {
             throw new ExportedNetworkException(
-                "it returns one tensor, which isn't an image; a discriminator must return logits and features: divco.networks.save_network can add the input of a layer as features, for example features=\"linear\""
+                "it returns one tensor, which isn't an image; a discriminator must return logits and features, even with objective: none; features are the activations by which the contrastive term compares images; to use the input of its last layer, name that layer: save_network(..., features=\"NAME\")"
             );
         }
 

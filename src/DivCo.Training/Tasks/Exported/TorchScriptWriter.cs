@@ -359,17 +359,31 @@ internal sealed partial class TorchScriptWriter
             throw Unknown(node);
         }
 
-        var inner = new Dictionary<string, string>();
+        var (inner, originals) = (new Dictionary<string, string>(), new Dictionary<string, string>());
         for (var i = 0; i < graph.Inputs.Count; i++)
         {
             var (outside, isTensor) = (Value(node.Inputs[i + 2].Arg, names), graph.Inputs[i].AsTensor is not null);
             inner.Add(NameOf(graph.Inputs[i]), Assign(isTensor && !gradients ? $"torch.detach({outside})" : outside));
+            originals.Add(NameOf(graph.Inputs[i]), outside);
         }
 
         var (isWithin, sizes) = (_isInner, _sizes);
         (_isInner, _sizes) = (true, graph.TensorValues);
         Add(graph, inner);
         (_isInner, _sizes) = (isWithin, sizes);
+
+        // An in-place operator returns its input, which keeps its gradient after the block. Straight-through estimators rely on that.
+        foreach (var write in graph.Nodes.Where(one => one.Operator.EndsWith('_')))
+        {
+            if (
+                write is { Inputs: [{ Arg.AsTensor: { } target }, ..], Outputs: [{ AsTensor: { } result }] }
+                && originals.TryGetValue(target.Name, out var original)
+            )
+            {
+                inner[result.Name] = originals[result.Name] = original;
+            }
+        }
+
         for (var i = 0; i < graph.Outputs.Count; i++)
         {
             names[NameOf(node.Outputs[i])] = Value(graph.Outputs[i], inner);

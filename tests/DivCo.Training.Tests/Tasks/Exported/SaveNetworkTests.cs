@@ -1,0 +1,167 @@
+using System.Text.Json;
+using DivCo.Training.Tasks.Exported;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Tests.Tasks.Exported;
+
+/// <summary>Tests that a network either trains as in PyTorch, or <c>save_network</c> says why not. The layers are in <c>Networks/parity.py</c>.</summary>
+[Trait("speed", "long")]
+public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : IClassFixture<SaveNetworkTests.SavedLayers>
+{
+    [Theory]
+    [InlineData("straight_through")]
+    [InlineData("reversal")]
+    [InlineData("round_in_place")]
+    [InlineData("round_part_in_place")]
+    [InlineData("no_grad")]
+    [InlineData("average")]
+    [InlineData("float_counter")]
+    [InlineData("cache")]
+    [InlineData("frozen")]
+    [InlineData("forward_hook")]
+    [InlineData("checkpoint")]
+    [InlineData("batch_norm")]
+    [InlineData("spectral_norm")]
+    [InlineData("old_spectral_norm")]
+    [InlineData("old_weight_norm")]
+    [InlineData("true_derivative")]
+    public void The_trainer_has_the_images_gradients_and_buffers_of_PyTorch(string layer)
+    {
+        var expected = layers.Read(layer).Results;
+        TorchRuntime.Initialise();
+        using var scope = NewDisposeScope();
+        var network = ExportedNetworks.Open(File.OpenRead(layers.FileOf(layer)));
+        using var parameters = InitialWeights.Create(network.Parameters, 0, ComputeDevice.Cpu);
+        using var buffers =
+            network.Buffers.Length == 0 ? null : InitialWeights.Create(network.Buffers, 0, ComputeDevice.Cpu);
+        using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, ComputeDevice.Cpu);
+        var latents = arange(40, dtype: float32).sin().view(4, 10).requires_grad_();
+        var images = network.Call(parameters.Leaves, new CallBuffers(buffers, changes), latents, eye(4))[0];
+        autograd.backward(images.square().sum());
+
+        Assert.All(expected, result =>
+        {
+            var name = $"generator.{result.Key}";
+            var found = result.Key switch
+            {
+                "images" => images.detach(),
+                "latents" => latents.grad,
+                _ when parameters.Leaves.TryGetValue(name, out var weight) => weight.grad,
+                _ => buffers!.Constants[name].add(changes!.Constants[name]),
+            };
+            Assert.NotNull(found);
+            var tolerance = 1e-4f * (1 + result.Value.Max(MathF.Abs));
+            Assert.Equal(result.Value, ComputeDevice.Read<float>(found), (first, second) =>
+                MathF.Abs(first - second) <= tolerance
+            );
+        });
+    }
+
+    /// <summary>The layers are written as the error message advises, or round in a no_grad block.</summary>
+    [Theory]
+    [InlineData("straight_through")]
+    [InlineData("reversal")]
+    [InlineData("round_in_place")]
+    public void A_trial_trains_the_layers_before_an_estimator(string layer)
+    {
+        const string First = "generator.net.0.weight";
+        var config = TestTrials.Config();
+        config = config with
+        {
+            Model = config.Model with { Generator = layers.FileOf(layer) },
+            Optimizer = config.Optimizer with { WeightDecay = 0 },
+            Steps = 2,
+        };
+        using var folder = new TrainingFolder();
+        folder.Run(config, workers: 2);
+        Assert.NotEqual(Weights(checkpoint: null), Weights(folder.Written[^1].Name));
+
+        float[] Weights(string? checkpoint)
+        {
+            using var replica = folder.Replica(config, checkpoint);
+            var weights = replica.State.Weights.First(one => one.Tensors.Constants.ContainsKey(First)).Tensors;
+            return ComputeDevice.Read<float>(weights.Constants[First]);
+        }
+    }
+
+    [Theory]
+    [InlineData("own_rounding", "net.1 (Layer)", "Round", "f(x).detach() + (x - x.detach())")]
+    [InlineData("own_reversal", "net.1 (Layer)", "Reverse", "x.detach() + factor * (x - x.detach())")]
+    [InlineData("own_clamp", "net.1 (Layer)", "Clamp")]
+    [InlineData("behind_a_gate", "net.1.branch (Layer)", "Sign")]
+    [InlineData("clipping_hook", "net.1 (Layer)", "hook")]
+    [InlineData("weight_hook", "net.1 (Linear)", "self.weight", "hook")]
+    [InlineData("backward_hook", "net.1 (Linear)", "hook")]
+    [InlineData("reentrant_checkpoint", "net.1 (Layer)", "torch.utils.checkpoint")]
+    [InlineData("data", "net.1 (Layer)", ".data", "run.py", "detach()")]
+    [InlineData("assigned_data", "net.1 (Layer)", ".data", "copy_()")]
+    [InlineData("assigned_average", "net.1 (Layer)", "self.mean", "copy_()")]
+    [InlineData("counter", "net.1 (Layer)", "self.calls", "register_buffer")]
+    [InlineData("integer_counter", "net.1 (Layer)", "self.calls", "float32")]
+    [InlineData("plain_counter", "net.1 (Layer)", "register_buffer")]
+    [InlineData("first_call", "net.1 (Layer)", "call 2")]
+    [InlineData("python_chance", "net.1 (Layer)", "random")]
+    [InlineData("numpy_chance", "net.1 (Layer)", "random")]
+    [InlineData("own_generator", "net.1 (Layer)", "random")]
+    public void A_layer_that_would_train_differently_is_named_and_no_file_is_written(
+        string layer,
+        params string[] values
+    )
+    {
+        Assert.Mentions(layers.Read(layer).Error, values);
+        Assert.False(File.Exists(layers.FileOf(layer)));
+    }
+
+    [Fact]
+    public void Only_code_that_is_not_saved_gets_a_warning()
+    {
+        Assert.Equal(
+            ["training_flag", "true_derivative", "watching_hook"],
+            layers.Names.Where(layer => layers.Read(layer).Warnings != "")
+        );
+        Assert.Mentions(layers.Read("true_derivative").Warnings, "Swish");
+        Assert.All((string[])["dropout", "transformer"], layer => Assert.Empty(layers.Read(layer).Error));
+    }
+
+    [Fact]
+    public void The_module_and_the_random_state_stay_as_they_were() =>
+        Assert.All(layers.Names, layer => Assert.Empty(layers.Read(layer).Changed));
+
+    public sealed record Report(string Error, string Warnings, string[] Changed, Dictionary<string, float[]> Results);
+
+    /// <summary>The files that <c>parity.py</c> writes. Python runs once, for the first test.</summary>
+    public sealed class SavedLayers : IDisposable
+    {
+        private readonly string _folder = Directory.CreateTempSubdirectory("divco-parity-").FullName;
+        private readonly Lazy<string[]> _names;
+
+        public SavedLayers() =>
+            _names = new(() =>
+            {
+                Python.Require("torch", "numpy");
+                Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("parity.py")));
+                var reports = Directory.GetFiles(_folder, "*.json");
+                return
+                [
+                    .. reports.Select(file => Path.GetFileNameWithoutExtension(file)).Order(StringComparer.Ordinal),
+                ];
+            });
+
+        public IReadOnlyList<string> Names => _names.Value;
+
+        public string FileOf(string layer)
+        {
+            Assert.Contains(layer, Names);
+            return Path.Combine(_folder, $"{layer}.pt2");
+        }
+
+        public Report Read(string layer) =>
+            JsonSerializer.Deserialize<Report>(
+                File.ReadAllText(Path.ChangeExtension(FileOf(layer), ".json")),
+                JsonSerializerOptions.Web
+            )!;
+
+        public void Dispose() => Directory.Delete(_folder, recursive: true);
+    }
+}
