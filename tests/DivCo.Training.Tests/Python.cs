@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace DivCo.Training.Tests;
 
-/// <summary>Runs Python code that can import our package. <c>tests/run --all</c> provides a Python with PyTorch, torchvision and ONNX.</summary>
+/// <summary>Runs Python code that can import our package. <c>tests/run --all</c> provides a Python with all packages that tests need.</summary>
 internal static class Python
 {
     private const string Variable = "DIVCO_TEST_PYTHON";
@@ -10,6 +10,8 @@ internal static class Python
 
     private static readonly TimeSpan _deadline = TimeSpan.FromMinutes(10);
     private static readonly string? _chosen = Environment.GetEnvironmentVariable(Variable);
+
+    public static string Program => _chosen ?? Default;
 
     /// <summary>Skips the test if the system's Python lacks a package. A Python that was chosen on purpose must have all of them.</summary>
     public static void Require(params string[] packages)
@@ -33,7 +35,7 @@ internal static class Python
     private static (int ExitCode, string Errors) Execute(string folder, string[] arguments)
     {
         using var process = Process.Start(
-            new ProcessStartInfo(_chosen ?? Default, arguments)
+            new ProcessStartInfo(Program, arguments)
             {
                 WorkingDirectory = folder,
                 RedirectStandardError = true,

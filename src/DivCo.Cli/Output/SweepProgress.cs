@@ -12,6 +12,7 @@ internal static class SweepProgress
     public static async Task<Sweep?> ShowAsync(this Terminal terminal, IAsyncEnumerable<Sweep> revisions)
     {
         Sweep? last = null;
+        HashSet<string> warnings = [""];
         if (!terminal.IsInteractive)
         {
             await foreach (var sweep in revisions)
@@ -21,7 +22,7 @@ internal static class SweepProgress
                     terminal.WriteInfo(line);
                 }
 
-                last = sweep;
+                Remember(sweep);
             }
 
             return last;
@@ -32,10 +33,19 @@ internal static class SweepProgress
             await foreach (var sweep in revisions)
             {
                 draw(SweepTables.RenderProgress(sweep, console.Profile.Width, console.Profile.Height));
-                last = sweep;
+                Remember(sweep);
             }
         });
         return last;
+
+        void Remember(Sweep sweep)
+        {
+            last = sweep;
+            if (warnings.Add(sweep.Status.Warning))
+            {
+                terminal.WriteRemark($"warning: {sweep.Status.Warning}");
+            }
+        }
     }
 }
 

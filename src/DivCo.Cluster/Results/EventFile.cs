@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
+using static DivCo.Cluster.Results.TensorBoardSummary.Types;
 
 namespace DivCo.Cluster.Results;
 
@@ -12,20 +14,6 @@ namespace DivCo.Cluster.Results;
 internal sealed class EventFile
 #pragma warning restore CA1001
 {
-    // Field numbers of TensorBoard's messages Event, Summary, Summary.Value and Summary.Image.
-    private const int WallTime = 1,
-        Step = 2,
-        FileVersion = 3,
-        Summary = 5;
-    private const int Value = 1,
-        Tag = 1,
-        SimpleValue = 2,
-        Image = 4;
-    private const int Height = 1,
-        Width = 2,
-        ColourSpace = 3,
-        Encoded = 4;
-
     private readonly string _path;
     private readonly MemoryStream _records = new();
     private bool _begun;
@@ -33,70 +21,32 @@ internal sealed class EventFile
     public EventFile(string folder)
     {
         _path = Path.Combine(folder, "events.out.tfevents.0000000001.divco");
-        Add(0, null, (writer, _) => WriteField(writer, FileVersion, "brain.Event:2"));
+        AddRecord(new TensorBoardEvent { FileVersion = "brain.Event:2" });
     }
 
-    /// <summary>Adds the metrics of a step, except values that are NaN or infinite.</summary>
-    public void Add(int step, DateTimeOffset? at, IReadOnlyDictionary<string, double> metrics) =>
-        Add(step, at, (writer, message) => WriteField(
-                writer,
-                Summary,
-                message(summary =>
-                {
-                    foreach (
-                        var (name, number) in metrics
-                            .Where(metric => double.IsFinite(metric.Value))
-                            .OrderBy(metric => metric.Key, StringComparer.Ordinal)
-                    )
-                    {
-                        WriteField(
-                            summary,
-                            Value,
-                            message(value =>
-                            {
-                                WriteField(value, Tag, name);
-                                value.WriteTag(SimpleValue, WireFormat.WireType.Fixed32);
-                                value.WriteFloat((float)number);
-                            })
-                        );
-                    }
-                })
-            ));
+    public void Add(int step, DateTimeOffset? at, IReadOnlyDictionary<string, double> metrics)
+    {
+        var ordered = metrics.OrderBy(metric => metric.Key, StringComparer.Ordinal);
+        AddEvent(step, at, ordered.Select(metric => new Entry { Tag = metric.Key, Number = (float)metric.Value }));
+    }
 
-    public void AddPicture(int step, DateTimeOffset at, byte[] png) => Add(step, at, (writer, message) => WriteField(
-                writer,
-                Summary,
-                message(summary =>
-                    WriteField(
-                        summary,
-                        Value,
-                        message(value =>
-                        {
-                            WriteField(value, Tag, "samples");
-                            WriteField(
-                                value,
-                                Image,
-                                message(image =>
-                                {
-                                    // Read the width and the height from the PNG header.
-                                    WriteField(
-                                        image,
-                                        Height,
-                                        png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(20)) : 0
-                                    );
-                                    WriteField(
-                                        image,
-                                        Width,
-                                        png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(16)) : 0
-                                    );
-                                    WriteField(image, ColourSpace, 3);
-                                    WriteField(image, Encoded, png);
-                                })
-                            );
-                        })
-                    )
-                )
-            ));
+    public void AddPicture(int step, DateTimeOffset at, byte[] png)
+    {
+        int ReadHeader(int offset) => png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(offset)) : 0;
+        var image = new Image { Channels = 3, Png = ByteString.CopyFrom(png) };
+        (image.Width, image.Height) = (ReadHeader(16), ReadHeader(20));
+        AddEvent(step, at, new Entry { Tag = "samples", Image = image });
+    }
+
+    /// <summary>Adds a trial's settings, for TensorBoard's table of hyperparameters.</summary>
+    public void AddSettings(IEnumerable<(string Path, Value Value)> settings)
+    {
+        var content = new Hyperparameters { Start = new() };
+        content.Start.Settings.Add(settings.ToDictionary());
+        var entry = new Entry { Tag = "_hparams_/session_start_info", Metadata = new() };
+        (entry.Tensor, entry.Metadata.Plugin) = (new() { Type = 1 }, new() { Name = "hparams", Content = content });
+        AddEvent(0, null, entry);
+    }
 
     public async Task Flush()
     {
@@ -118,19 +68,19 @@ internal sealed class EventFile
         _records.SetLength(0);
     }
 
-    private void Add(
-        int step,
-        DateTimeOffset? at,
-        Action<CodedOutputStream, Func<Action<CodedOutputStream>, byte[]>> fill
-    )
+    private void AddEvent(int step, DateTimeOffset? at, params IEnumerable<Entry> entries) =>
+        AddRecord(
+            new TensorBoardEvent
+            {
+                WallTime = (at?.ToUnixTimeMilliseconds() ?? 0) / 1e3,
+                Step = step,
+                Summary = new() { Entries = { entries } },
+            }
+        );
+
+    private void AddRecord(TensorBoardEvent record)
     {
-        var data = EncodeMessage(writer =>
-        {
-            writer.WriteTag(WallTime, WireFormat.WireType.Fixed64);
-            writer.WriteDouble((at?.ToUnixTimeMilliseconds() ?? 0) / 1e3);
-            WriteField(writer, Step, step);
-            fill(writer, EncodeMessage);
-        });
+        var data = record.ToByteArray();
         Span<byte> head = stackalloc byte[12];
         BinaryPrimitives.WriteInt64LittleEndian(head, data.Length);
         BinaryPrimitives.WriteUInt32LittleEndian(head[8..], Checksum(head[..8]));
@@ -153,34 +103,5 @@ internal sealed class EventFile
         }
 
         return BitOperations.RotateRight(~crc, 15) + 0xA282EAD8;
-    }
-
-    private static byte[] EncodeMessage(Action<CodedOutputStream> fill)
-    {
-        using var bytes = new MemoryStream();
-        using (var writer = new CodedOutputStream(bytes, leaveOpen: true))
-        {
-            fill(writer);
-        }
-
-        return bytes.ToArray();
-    }
-
-    private static void WriteField(CodedOutputStream writer, int field, byte[] bytes)
-    {
-        writer.WriteTag(field, WireFormat.WireType.LengthDelimited);
-        writer.WriteBytes(UnsafeByteOperations.UnsafeWrap(bytes));
-    }
-
-    private static void WriteField(CodedOutputStream writer, int field, string text)
-    {
-        writer.WriteTag(field, WireFormat.WireType.LengthDelimited);
-        writer.WriteString(text);
-    }
-
-    private static void WriteField(CodedOutputStream writer, int field, int number)
-    {
-        writer.WriteTag(field, WireFormat.WireType.Varint);
-        writer.WriteInt32(number);
     }
 }

@@ -7,14 +7,16 @@ using System.Text.Json.Nodes;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Results;
 
 /// <summary>Client that copies trials to an MLflow tracking server. A sweep becomes an experiment, a trial becomes a run.</summary>
 internal sealed class MlflowClient(HttpClient http)
 {
-    /// <summary>Maximum number of metrics that MLflow's REST API accepts in one log-batch request.</summary>
-    private const int MaxBatch = 1000;
+    /// <summary>Limits of one log-batch request in MLflow's REST API.</summary>
+    private const int MaxMetrics = 1000,
+        MaxParameters = 100;
 
     private const string TrialTag = "divco.trial";
 
@@ -22,22 +24,21 @@ internal sealed class MlflowClient(HttpClient http)
 
     /// <summary>
     /// Creates a client for the server in MLFLOW_TRACKING_URI, with the credentials from MLflow's own environment variables.
-    /// Null if the variable is unset or doesn't hold an HTTP address.
+    /// Null if the variable is unset. If it doesn't hold an HTTP address, each call of the client fails.
     /// </summary>
     public static MlflowClient? FromEnvironment()
     {
-        if (
-            !Uri.TryCreate(Environment.GetEnvironmentVariable("MLFLOW_TRACKING_URI"), UriKind.Absolute, out var address)
-            || address.Scheme is not ("http" or "https")
-        )
+        if (Environment.GetEnvironmentVariable("MLFLOW_TRACKING_URI") is not { Length: > 0 } given)
         {
             return null;
         }
 
+        _ = Uri.TryCreate(given.TrimEnd('/') + "/", UriKind.Absolute, out var address);
         var http = new HttpClient
         {
-            BaseAddress = new Uri(address.ToString().TrimEnd('/') + "/"),
-            Timeout = TimeSpan.FromSeconds(20),
+            BaseAddress = address is { Scheme: "http" or "https" } ? address : null,
+            Timeout = TimeSpan.FromSeconds(10),
+            MaxResponseContentBufferSize = 16 << 20,
         };
         http.DefaultRequestHeaders.Authorization = ReadCredentials();
         return new MlflowClient(http);
@@ -62,13 +63,35 @@ internal sealed class MlflowClient(HttpClient http)
         return null;
     }
 
-    /// <summary>Sends a trial's new metrics and its state.</summary>
-    /// <param name="run">Id of the trial's run on the MLflow server. Null if this process hasn't sent the trial yet.</param>
-    /// <returns>Id of the trial's run on the MLflow server.</returns>
-    /// <exception cref="HttpRequestException">The server is unreachable or returned an error. Sending the same lines again is safe.</exception>
-    public async Task<string> Send(string? run, Trial trial, IReadOnlyList<MetricsLine> lines)
+    /// <summary>Creates a trial's run, or finds the one that an earlier process created, and sends the settings that it lacks.</summary>
+    /// <exception cref="HttpRequestException">The server is unreachable or returned an error. All calls can be repeated safely.</exception>
+    public async Task<MlflowRun> Open(Trial trial, IEnumerable<(string Path, Value Value)> settings)
     {
-        run ??= await Find(trial) ?? await Create(trial);
+        var experiment = await FindOrCreateExperiment(TrialId.Parse(trial.Id).Sweep);
+        var filter = $"tags.`{TrialTag}` = '{trial.Id}'";
+        var found = await Post("runs/search", new { experiment_ids = (string[])[experiment], filter });
+        var run = found?["runs"]?.AsArray().FirstOrDefault() ?? await Create(trial, experiment);
+        var id = (string?)run["info"]?["run_id"] ?? throw new HttpRequestException("its response has no run_id");
+
+        // MLflow refuses to change a parameter, and a later release may have other defaults.
+        var parameters = settings
+            .ExceptBy(run["data"]?["params"]?.AsArray().Select(one => (string?)one?["key"]) ?? [], one => one.Path)
+            .Select(one => new
+            {
+                key = one.Path,
+                value = Convert.ToString(TrialExport.ToObject(one.Value), CultureInfo.InvariantCulture),
+            });
+        foreach (var batch in parameters.Chunk(MaxParameters))
+        {
+            await Post("runs/log-batch", new { run_id = id, @params = batch });
+        }
+
+        return new MlflowRun(id, (string?)run["info"]?["artifact_uri"] ?? "");
+    }
+
+    /// <summary>Sends a trial's new metrics and its state. Omits NaN and infinity: MLflow refuses a NaN that is sent a second time.</summary>
+    public async Task Send(MlflowRun run, Trial trial, IReadOnlyList<MetricsLine> lines)
+    {
         var metrics = lines.SelectMany(line =>
             line.Metrics.Where(metric => double.IsFinite(metric.Value))
                 .Select(metric => new
@@ -79,9 +102,9 @@ internal sealed class MlflowClient(HttpClient http)
                     step = line.Step,
                 })
         );
-        foreach (var batch in metrics.Chunk(MaxBatch))
+        foreach (var batch in metrics.Chunk(MaxMetrics))
         {
-            await Post("runs/log-batch", new { run_id = run, metrics = batch });
+            await Post("runs/log-batch", new { run_id = run.Id, metrics = batch });
         }
 
         var status = trial.State switch
@@ -92,54 +115,43 @@ internal sealed class MlflowClient(HttpClient http)
             State.Queued => "SCHEDULED",
             _ => "RUNNING",
         };
+        var end = trial.EndedAt?.ToDateTimeOffset().ToUnixTimeMilliseconds();
         await Post(
             "runs/update",
             new
             {
-                run_id = run,
+                run_id = run.Id,
                 status,
-                end_time = trial.EndedAt?.ToDateTimeOffset().ToUnixTimeMilliseconds(),
+                end_time = end,
             }
         );
-        return run;
     }
 
-    /// <summary>Finds the run that an earlier process created for the trial.</summary>
-    private async Task<string?> Find(Trial trial)
+    /// <summary>Uploads a picture to the folder "samples" of a run's artifacts.</summary>
+    public async Task SendPicture(MlflowRun run, string file)
     {
-        var found = await Post(
-            "runs/search",
-            new
-            {
-                experiment_ids = (string[])[await FindOrCreateExperiment(TrialId.Parse(trial.Id).Sweep)],
-                filter = $"tags.`{TrialTag}` = '{trial.Id}'",
-                max_results = 1,
-            }
-        );
-        return (string?)found?["runs"]?[0]?["info"]?["run_id"];
-    }
-
-    private async Task<string> Create(Trial trial)
-    {
-        var created = await Post(
-            "runs/create",
-            new
-            {
-                experiment_id = await FindOrCreateExperiment(TrialId.Parse(trial.Id).Sweep),
-                run_name = trial.Id,
-                start_time = trial.StartedAt?.ToDateTimeOffset().ToUnixTimeMilliseconds(),
-                tags = new[] { new { key = TrialTag, value = trial.Id } },
-            }
-        );
-        var run = (string?)created?["run"]?["info"]?["run_id"]
-            ?? throw new HttpRequestException("MLflow created a run, but its response has no run_id");
-        var parameters = trial.Parameters.Select(drawn => new
+        if (!Uri.TryCreate(run.Artifacts, UriKind.Absolute, out var folder) || folder.Scheme != "mlflow-artifacts")
         {
-            key = drawn.Key,
-            value = Convert.ToString(TrialExport.ToObject(drawn.Value), CultureInfo.InvariantCulture),
-        });
-        await Post("runs/log-batch", new { run_id = run, @params = parameters.ToArray() });
-        return run;
+            throw new HttpRequestException(
+                "it takes no pictures, because the experiment's artifacts don't go through the server; start 'mlflow server' with --serve-artifacts, and without --default-artifact-root"
+            );
+        }
+
+        using var content = new ByteArrayContent(await File.ReadAllBytesAsync(file));
+        var path = $"mlflow-artifacts/artifacts{folder.AbsolutePath}/samples/{Path.GetFileName(file)}";
+        await Call(HttpMethod.Put, path, content);
+    }
+
+    private async Task<JsonNode> Create(Trial trial, string experiment)
+    {
+        var run = new
+        {
+            experiment_id = experiment,
+            run_name = trial.Id,
+            start_time = (trial.StartedAt ?? trial.EndedAt)?.ToDateTimeOffset().ToUnixTimeMilliseconds(),
+            tags = new[] { new { key = TrialTag, value = trial.Id } },
+        };
+        return (await Post("runs/create", run))?["run"] ?? throw new HttpRequestException("its response has no run");
     }
 
     private async Task<string> FindOrCreateExperiment(string sweep)
@@ -149,46 +161,53 @@ internal sealed class MlflowClient(HttpClient http)
             return known;
         }
 
-        using var answer = await http.GetAsync(
-            new Uri(
-                $"api/2.0/mlflow/experiments/get-by-name?experiment_name={Uri.EscapeDataString(sweep)}",
-                UriKind.Relative
-            )
-        );
-        var id =
-            answer.StatusCode == HttpStatusCode.NotFound
-                ? (string?)(await Post("experiments/create", new { name = sweep }))?["experiment_id"]
-                : (string?)(await Read(answer))?["experiment"]?["experiment_id"];
-        return _experiments[sweep] = id ?? throw new HttpRequestException("MLflow's response has no experiment_id");
+        string? id;
+        try
+        {
+            var path = $"mlflow/experiments/get-by-name?experiment_name={Uri.EscapeDataString(sweep)}";
+            id = (string?)(await Call(HttpMethod.Get, path, content: null))?["experiment"]?["experiment_id"];
+        }
+        catch (HttpRequestException e) when (e.StatusCode == HttpStatusCode.NotFound)
+        {
+            id = (string?)(await Post("experiments/create", new { name = sweep }))?["experiment_id"];
+        }
+
+        return _experiments[sweep] = id ?? throw new HttpRequestException("its response has no experiment_id");
     }
 
     private async Task<JsonNode?> Post(string verb, object body)
     {
-        using var answer = await http.PostAsJsonAsync(
-            new Uri($"api/2.0/mlflow/{verb}", UriKind.Relative),
-            body,
-            JsonSerializerOptions.Default
-        );
-        return await Read(answer);
+        // Unlike JsonContent, this content has a length. MLflow's default server reads a chunked body as empty.
+        using var content = new StringContent(JsonSerializer.Serialize(body), Encoding.UTF8, "application/json");
+        return await Call(HttpMethod.Post, $"mlflow/{verb}", content);
     }
 
-    private static async Task<JsonNode?> Read(HttpResponseMessage answer)
+    private async Task<JsonNode?> Call(HttpMethod method, string path, HttpContent? content)
     {
-        var text = await answer.Content.ReadAsStringAsync();
-        if (!answer.IsSuccessStatusCode)
-        {
-            throw new HttpRequestException(
-                $"MLflow returned {(int)answer.StatusCode}: {text[..Math.Min(text.Length, 300)]}"
+        var server = http.BaseAddress
+            ?? throw new HttpRequestException(
+                "MLFLOW_TRACKING_URI doesn't start with http:// or https://; run 'mlflow server', and use its address"
             );
-        }
-
+        using var request = new HttpRequestMessage(method, new Uri(server, $"api/2.0/{path}")) { Content = content };
         try
         {
-            return JsonNode.Parse(text);
+            using var answer = await http.SendAsync(request);
+            var text = await answer.Content.ReadAsStringAsync();
+            var start = string.Concat(text.Take(300).Where(letter => !char.IsControl(letter)));
+            return answer.IsSuccessStatusCode
+                ? JsonNode.Parse(text)
+                : throw new HttpRequestException(
+                    $"it returned {(int)answer.StatusCode}: {start}",
+                    null,
+                    answer.StatusCode
+                );
         }
-        catch (JsonException e)
+        catch (Exception e) when (e is JsonException or TaskCanceledException)
         {
-            throw new HttpRequestException($"MLflow's response isn't valid JSON: {e.Message}", e);
+            throw new HttpRequestException($"no valid response from {server.Authority}: {e.Message}", e);
         }
     }
 }
+
+/// <param name="Artifacts">URI of the run's folder for files.</param>
+internal sealed record MlflowRun(string Id, string Artifacts);

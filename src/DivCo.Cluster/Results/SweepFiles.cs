@@ -24,12 +24,18 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
 
     private static readonly TimeSpan _leastPause = TimeSpan.FromSeconds(5);
 
+    /// <summary>Time that a user waits for the last write. It's shorter than Orleans' timeout for a call.</summary>
+    private static readonly TimeSpan _lastWrite = TimeSpan.FromSeconds(20);
+
     private readonly Dictionary<int, TrialExport> _histories = [];
     private Task _writing = Task.CompletedTask;
     private TimeSpan _pause;
     private long? _wrote;
     private ulong? _ended;
     private ulong? _complete;
+
+    /// <summary>Reason why the latest write failed, for users. Empty if it succeeded.</summary>
+    public string Warning { get; private set; } = "";
 
     /// <summary>Reads the sweep as a server last wrote it to a folder.</summary>
     /// <exception cref="InvalidDataException">The file is missing, can't be read or is damaged. The message says which.</exception>
@@ -116,6 +122,15 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     /// <summary>Waits until the latest background write has finished.</summary>
     public Task Flush() => _writing;
 
+    /// <summary>Waits a limited time for the latest background write, and returns a warning for users. Empty if everything is written.</summary>
+    public async Task<string> WaitForWrite()
+    {
+        await _writing.WaitAsync(_lastWrite, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return _writing.IsCompleted || Warning != ""
+            ? Warning
+            : $"the result files or MLflow are still incomplete after {_lastWrite.TotalSeconds} s; the server only completes them if it keeps running";
+    }
+
     private async Task Write(Sweep sweep, bool hasEnded)
     {
         var start = time.GetTimestamp();
@@ -146,25 +161,29 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
                 _ended = ended;
             }
 
-            // MLflow comes last, so an unreachable server doesn't block the files.
-            foreach (var trial in mlflow is null ? [] : sweep.Status.Trials.ToArray())
+            // MLflow comes last, so an unreachable server doesn't block the files. Likewise, refused pictures don't block any metrics.
+            if (mlflow is not null)
             {
-                await History(sweep, trial).Send(trial, mlflow!);
+                foreach (var trial in sweep.Status.Trials)
+                {
+                    await History(sweep, trial).Send(trial, mlflow);
+                }
+
+                foreach (var history in _histories.Values)
+                {
+                    await history.SendPictures(mlflow);
+                }
             }
-        }
-        catch (Exception e)
-            when (e is IOException or UnauthorizedAccessException or HttpRequestException or InvalidDataException)
-        {
-            log.LogWarning(
-                "{Sweep}: cannot update the result files or MLflow, retrying at the next change: {Message}",
-                id,
-                e.Message
-            );
+
+            Warning = "";
         }
         catch (Exception e)
         {
-            // Result files are optional, so an unexpected error must not fail the sweep.
-            log.LogError(e, "{Sweep}: unexpected error while writing the result files", id);
+            // Result files are optional, so not even an unexpected error may fail the sweep.
+            var isExpected =
+                e is IOException or UnauthorizedAccessException or HttpRequestException or InvalidDataException;
+            Warning = $"can't {(e is HttpRequestException ? "log to MLflow" : "update the result files")}: {e.Message}";
+            log.LogWarning(isExpected ? null : e, "{Sweep}: {Warning}; retrying at the next change", id, Warning);
         }
 
         _wrote = time.GetTimestamp();
@@ -178,7 +197,7 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
         if (!_histories.TryGetValue(index, out var history))
         {
             var events = Path.Combine(folder, "tensorboard", $"{index}");
-            _histories.Add(index, history = new TrialExport(sweep.Spec.Metric.Name, FoldersOf(index), events));
+            _histories.Add(index, history = new TrialExport(sweep.Spec, FoldersOf(index), events));
         }
 
         return history;

@@ -2,14 +2,15 @@ using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Results;
 
 /// <summary>Exporter of one trial's reports: writes each metrics line once to the trial's event files and once to MLflow.</summary>
-/// <param name="metric">Name of the sweep's metric, whose values are also kept in memory.</param>
+/// <param name="spec">The sweep's complete spec. The values of its metric are also kept in memory.</param>
 /// <param name="events">Folder of the trial's event files.</param>
-internal sealed class TrialExport(string metric, TrialFolders folders, string events)
+internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string events)
 {
     /// <summary>Maximum number of lines that are read and sent to MLflow at a time.</summary>
     private const int MaxLines = 1000;
@@ -20,9 +21,10 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     private EventFile? _scalars;
     private EventFile? _pictures;
     private int _pictured;
+    private int _uploaded;
     private ulong? _seen;
     private ulong? _sent;
-    private string? _run;
+    private MlflowRun? _run;
     private uint? _firstEpoch;
 
     /// <summary>Values of the sweep's metric by step.</summary>
@@ -38,11 +40,16 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
 
         await WriteParameters(trial);
         await NoticeStartOver();
-        _scalars ??= new EventFile(events);
+        if (_scalars is null)
+        {
+            _scalars = new EventFile(events);
+            _scalars.AddSettings(ListSettings(trial));
+        }
+
         await foreach (var line in _reader.Read(CancellationToken.None))
         {
             _scalars.Add(line.Step, line.At, line.Metrics);
-            if (line.Metrics.TryGetValue(metric, out var value) && double.IsFinite(value))
+            if (line.Metrics.TryGetValue(spec.Metric.Name, out var value) && double.IsFinite(value))
             {
                 _values[line.Step] = value;
             }
@@ -59,18 +66,54 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     /// </summary>
     public async Task Send(Trial trial, MlflowClient mlflow)
     {
-        for (var isMore = _sent != trial.Revision; isMore; )
+        // MLflow can't change the start time of a run, so a trial gets its run when it starts.
+        for (var isMore = _sent != trial.Revision && (trial.StartedAt ?? trial.EndedAt) is not null; isMore; )
         {
+            _run ??= await mlflow.Open(trial, ListSettings(trial));
+
             // Advance the reader only after MLflow has accepted the lines.
             var next = _unsent.Copy();
             var lines = await next.Read(CancellationToken.None).Take(MaxLines).ToListAsync();
-            _run = await mlflow.Send(_run, trial, lines);
+            await mlflow.Send(_run, trial, lines);
             _unsent = next;
             isMore = lines.Count == MaxLines;
         }
 
         _sent = trial.Revision;
     }
+
+    /// <summary>Sends the pictures that MLflow doesn't have yet. Call <see cref="Send"/> first.</summary>
+    public async Task SendPictures(MlflowClient mlflow)
+    {
+        foreach (var (step, path) in _run is not null && _uploaded < _pictured ? ListPictures(_uploaded) : [])
+        {
+            await mlflow.SendPicture(_run!, path);
+            _uploaded = step;
+        }
+    }
+
+    /// <summary>Returns all settings of the trial by path, with their defaults. A list becomes a text.</summary>
+    private IEnumerable<(string Path, Value Value)> ListSettings(Trial trial)
+    {
+        return Flatten("", Struct.Parser.ParseJson(TrialFile.Write(SweepDefaults.Resolve(spec, trial.Parameters))));
+
+        static IEnumerable<(string, Value)> Flatten(string prefix, Struct section) =>
+            section.Fields.SelectMany(field =>
+                field.Value switch
+                {
+                    { StructValue: { } inner } => Flatten($"{prefix}{field.Key}.", inner),
+                    { ListValue: { } list } => [(prefix + field.Key, Value.ForString($"{list}"))],
+                    _ => [(prefix + field.Key, field.Value)],
+                }
+            );
+    }
+
+    private IEnumerable<(int Step, string Path)> ListPictures(int afterStep) =>
+        from path in Directory.Exists(folders.Samples) ? Directory.GetFiles(folders.Samples, "step-*.png") : []
+        let step = int.TryParse(Path.GetFileNameWithoutExtension(path)["step-".Length..], out var number) ? number : 0
+        where step > afterStep
+        orderby step
+        select (step, path);
 
     /// <summary>Exports everything again if the trial has started over. After --fresh on other hardware, the same steps have other values.</summary>
     private async Task NoticeStartOver()
@@ -82,7 +125,7 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
         {
             (_reader, _unsent) = (new(folders.Metrics, afterStep: 0), new(folders.Metrics, afterStep: 0));
             (_scalars, _pictures) = (null, null);
-            (_firstEpoch, _pictured) = (first?.Epoch, 0);
+            (_firstEpoch, _pictured, _uploaded) = (first?.Epoch, 0, 0);
             _values.Clear();
         }
     }
@@ -92,22 +135,11 @@ internal sealed class TrialExport(string metric, TrialFolders folders, string ev
     /// </summary>
     private async Task AddPictures()
     {
-        if (!Directory.Exists(folders.Samples))
+        foreach (var (step, path) in ListPictures(_pictured))
         {
-            return;
-        }
-
-        foreach (var path in Directory.EnumerateFiles(folders.Samples, "step-*.png").Order(StringComparer.Ordinal))
-        {
-            if (
-                int.TryParse(Path.GetFileNameWithoutExtension(path)["step-".Length..], out var step)
-                && step > _pictured
-            )
-            {
-                _pictures ??= new EventFile(Path.Combine(events, "samples"));
-                _pictures.AddPicture(step, File.GetLastWriteTimeUtc(path), await File.ReadAllBytesAsync(path));
-                _pictured = step;
-            }
+            _pictures ??= new EventFile(Path.Combine(events, "samples"));
+            _pictures.AddPicture(step, File.GetLastWriteTimeUtc(path), await File.ReadAllBytesAsync(path));
+            _pictured = step;
         }
 
         await (_pictures?.Flush() ?? Task.CompletedTask);

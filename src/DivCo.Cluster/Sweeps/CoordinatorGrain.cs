@@ -59,7 +59,7 @@ internal sealed class CoordinatorGrain(
             await Obstacle.TryWrite(DeleteResults, log);
         }
 
-        log.LogInformation("{Sweep} is coordinated by this silo", Id);
+        log.LogInformation("{Sweep} is coordinated by this server", Id);
         _meter.Record(before: null, State);
         if (!State.IsAtRest())
         {
@@ -116,15 +116,19 @@ internal sealed class CoordinatorGrain(
         }
     }
 
-    public Task<Sweep?> Get(bool withTrials, ulong changedAfter)
+    public async Task<Sweep?> Get(bool withTrials, ulong changedAfter)
     {
         if (State.Spec is null)
         {
             DeactivateOnIdle(); // load the state again at the next call: 'divco restore' may have added the sweep by then
         }
 
-        return _reader.GetSweep(withTrials, changedAfter);
+        var sweep = await _reader.GetSweep(withTrials, changedAfter);
+        sweep?.Status.Warning = _files.Warning;
+        return sweep;
     }
+
+    public Task<string> WaitForResults() => _files.WaitForWrite();
 
     public Task<ListTrialsResponse?> List(ListTrialsRequest request) => _reader.GetPage(request);
 

@@ -26,6 +26,12 @@ public interface ICoordinatorGrain : ISweepReports
     [AlwaysInterleave]
     Task<Sweep?> Get(bool withTrials, ulong changedAfter = 0);
 
+    /// <summary>
+    /// Waits a limited time until the results of an ended sweep are written and logged, and returns the sweep's warning. This call doesn't
+    /// interleave, because the decision that ends the sweep also starts the last write.
+    /// </summary>
+    Task<string> WaitForResults();
+
     /// <summary>Returns a page of trials. Null if the sweep doesn't exist. The caller must validate the request first.</summary>
     [AlwaysInterleave]
     Task<ListTrialsResponse?> List(ListTrialsRequest request);

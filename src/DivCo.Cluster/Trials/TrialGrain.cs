@@ -61,7 +61,7 @@ internal sealed class TrialGrain(
         _environment = new TrialEnvironment(_id, options.GetTrialFolders, _reuseSearch, GrainFactory, silos, time);
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes();
-        log.LogInformation("{Trial} is led by this silo", _id);
+        log.LogInformation("{Trial} is led by this server", _id);
         _meter.Record(null, State);
         if (State.Order is not null && !State.Phase.HasEnded())
         {
@@ -341,7 +341,7 @@ internal sealed class TrialGrain(
         if (before.Phase != next.Phase || before.Reason != next.Reason)
         {
             log.LogInformation(
-                "{Trial} epoch {Epoch}: {Phase}, {Reason}",
+                "{Trial} start {Epoch}: {Phase}, {Reason}",
                 _id,
                 next.Quorum.Epoch,
                 next.Phase,

@@ -213,7 +213,7 @@ class Sweep:
 
     def wait(self, progress=True):
         """Waits until the sweep has ended, and returns its state. Reconnects if the server is down for a while."""
-        revision, shown, at = 0, None, 0
+        revision, shown, at, warned = 0, None, 0, {""}
         while True:
             try:
                 for seen in self._client._sweeps.Watch(sweeps.WatchSweepRequest(id=self.id, after_revision=revision)):
@@ -222,6 +222,9 @@ class Sweep:
                         steps = "".join(f"; trial {trial.id.rsplit('/', 1)[1]} at {trial.step}/{trial.steps}" for trial in seen.status.trials if trial.state == sweep_pb2.STATE_RUNNING)
                         print(f"{self.id} {_state(seen.status.state)}: {seen.status.reason}{steps}", file=sys.stderr, flush=True)
                         shown, at = seen.status.reason, time.monotonic()
+                    if seen.status.warning not in warned:
+                        warned.add(seen.status.warning)
+                        print(f"warning: {seen.status.warning}", file=sys.stderr, flush=True)
                     if seen.status.state in ENDED:
                         return _state(seen.status.state)
             except grpc.RpcError as lost:

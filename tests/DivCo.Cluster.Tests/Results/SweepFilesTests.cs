@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Text.Json;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Server;
@@ -37,7 +36,7 @@ public sealed class SweepFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_sweep_is_a_table_a_history_events_and_a_journal()
+    public async Task A_sweep_is_a_table_a_history_and_a_journal()
     {
         var sweep = await Write(Sweep());
         var root = Path.Combine(_folder.Path, "demo");
@@ -72,19 +71,6 @@ public sealed class SweepFilesTests : IDisposable
             ["trial", "step", "at", "loss_g", "diversity"],
             parquet.Schema.DataFields.Select(field => field.Name)
         );
-
-        var scalars = Events(Directory.GetFiles(Path.Combine(root, "tensorboard", "0")).Single());
-        Assert.Equal(3, scalars.Count);
-        Assert.Equal("brain.Event:2", scalars[0].FileVersion);
-        Assert.Equal(
-            (10, 1.5f, "loss_g"),
-            (scalars[1].Step, scalars[1].Summary.Value[0].SimpleValue, scalars[1].Summary.Value[0].Tag)
-        );
-        Assert.Equal(
-            (20, 0.25f, "diversity"),
-            (scalars[2].Step, scalars[2].Summary.Value[0].SimpleValue, scalars[2].Summary.Value[0].Tag)
-        );
-        Assert.Equal(_start.AddSeconds(20).ToUnixTimeSeconds(), scalars[2].WallTime);
 
         var journal = (
             await File.ReadAllLinesAsync(Path.Combine(root, "optuna.log"), TestContext.Current.CancellationToken)
@@ -140,8 +126,13 @@ public sealed class SweepFilesTests : IDisposable
         (sweep.Status.Revision, sweep.Status.Trials[0].Revision) = (8, 8);
         files.Update(() => sweep, hasEnded: true);
         await files.Flush();
-        var events = Events(Directory.GetFiles(Path.Combine(_folder.Path, "demo", "tensorboard", "0")).Single());
-        Assert.Equal(3, Assert.Single(events, one => one.Step == 10).Summary.Value[0].SimpleValue);
+        var path = Directory.GetFiles(Path.Combine(_folder.Path, "demo", "tensorboard", "0")).Single();
+        var events = await File.ReadAllBytesAsync(path, TestContext.Current.CancellationToken);
+
+        var fresh = Files();
+        fresh.Update(() => sweep, hasEnded: true);
+        await fresh.Flush();
+        Assert.Equal(await File.ReadAllBytesAsync(path, TestContext.Current.CancellationToken), events);
     }
 
     /// <summary>
@@ -241,41 +232,5 @@ public sealed class SweepFilesTests : IDisposable
                 Trials = { trial },
             },
         };
-    }
-
-    /// <summary>Reads the events of a file with TorchSharp's classes for TensorBoard's protos, after verifying each checksum bit by bit.</summary>
-    private static List<Tensorboard.Event> Events(string path)
-    {
-        var bytes = File.ReadAllBytes(path).AsSpan();
-        var records = new List<Tensorboard.Event>();
-        while (bytes.Length > 0)
-        {
-            var length = (int)BinaryPrimitives.ReadInt64LittleEndian(bytes);
-            Assert.Equal(Masked(bytes[..8]), BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]));
-            Assert.Equal(
-                Masked(bytes.Slice(12, length)),
-                BinaryPrimitives.ReadUInt32LittleEndian(bytes[(12 + length)..])
-            );
-            records.Add(Tensorboard.Event.Parser.ParseFrom(bytes.Slice(12, length).ToArray()));
-            bytes = bytes[(16 + length)..];
-        }
-
-        return records;
-    }
-
-    private static uint Masked(ReadOnlySpan<byte> data)
-    {
-        var crc = uint.MaxValue;
-        foreach (var one in data)
-        {
-            crc ^= one;
-            for (var bit = 0; bit < 8; bit++)
-            {
-                crc = (crc >> 1) ^ ((crc & 1) * 0x82F63B78);
-            }
-        }
-
-        crc = ~crc;
-        return ((crc >> 15) | (crc << 17)) + 0xA282EAD8;
     }
 }

@@ -61,7 +61,7 @@ public sealed class TraceTests
         // The logs contain the trace's ID: over OTLP, on the console, and in the output of divco.
         await Deadline.Until("the logs to come", () =>
             receiver.Logs.Any(log =>
-                log.TraceId == submit.TraceId && log.Body.Contains("{Trial} epoch {Epoch}", StringComparison.Ordinal)
+                log.TraceId == submit.TraceId && log.Body.Contains("{Trial} start {Epoch}", StringComparison.Ordinal)
             )
         );
         Assert.Contains(scenario.ErrorLines("north"), line =>
@@ -78,7 +78,7 @@ public sealed class TraceTests
         Assert.Equal(lines.Select(line => line[..24]).Order(StringComparer.Ordinal), lines.Select(line => line[..24]));
         Assert.Contains(lines, line =>
             line.Contains(
-                " north information: traced/0 epoch 1 on north/cpu0: completed",
+                " north information: traced/0 start 1 on north/cpu0: completed",
                 StringComparison.OrdinalIgnoreCase
             )
         );

@@ -11,14 +11,14 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 internal sealed partial class PlacementFinder(string sweep, Func<IReadOnlyDictionary<string, IEnumerable<string>>> logs)
 {
     /// <summary>Name of the server that runs the sweep's grain.</summary>
-    public string? Coordinator => FindNewest($"{sweep} is coordinated by this silo")?.Server;
+    public string? Coordinator => FindNewest($"{sweep} is coordinated by this server")?.Server;
 
     /// <summary>Name of the server that runs the trial's grain.</summary>
-    public string? Leader => FindNewest($"{sweep}/0 is led by this silo")?.Server;
+    public string? Leader => FindNewest($"{sweep}/0 is led by this server")?.Server;
 
     /// <summary>Current quorum epoch and the servers of its members. Null if there is no quorum.</summary>
     public (uint Epoch, IReadOnlyList<string> Servers)? Quorum =>
-        FindNewest($@"{sweep}/0 epoch \d+: ") is { } logLine && Trains().Match(logLine.Text) is { Success: true } trains
+        FindNewest($@"{sweep}/0 start \d+: ") is { } logLine && Trains().Match(logLine.Text) is { Success: true } trains
             ? (
                 uint.Parse(trains.Groups["epoch"].ValueSpan, CultureInfo.InvariantCulture),
                 [.. trains.Groups["devices"].Value.Split(", ").Select(device => device.Split('/')[0])]
@@ -49,6 +49,6 @@ internal sealed partial class PlacementFinder(string sweep, Func<IReadOnlyDictio
             .LastOrDefault();
     }
 
-    [GeneratedRegex(@" epoch (?<epoch>\d+): Running, trains on (?<devices>.+) from ")]
+    [GeneratedRegex(@" start (?<epoch>\d+): Running, trains on (?<devices>.+) from ")]
     private static partial Regex Trains();
 }

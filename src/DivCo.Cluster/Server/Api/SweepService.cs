@@ -87,6 +87,11 @@ internal sealed class SweepService(
                 .Get(withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
                 ?? throw ApiErrors.NotFound(id);
             var ended = HasEnded(sweep.Status.State);
+            if (ended)
+            {
+                sweep.Status.Warning = await GetCoordinator(id).WaitForResults();
+            }
+
             // Test for a different revision, not a larger one: after records were lost and rebuilt, revisions can be lower than before.
             if (sweep.Status.Revision != seen || ended)
             {

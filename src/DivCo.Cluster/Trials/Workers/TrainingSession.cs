@@ -324,7 +324,7 @@ internal sealed class TrainingSession : IDisposable
         }
 
         _log.LogInformation(
-            "{Trial} epoch {Epoch} on {Device}: {Exit}, {Reason}",
+            "{Trial} start {Epoch} on {Device}: {Exit}, {Reason}",
             trial.Ticket.TrialId,
             assignment.Epoch,
             _device.Id,
