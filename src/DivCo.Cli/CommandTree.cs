@@ -244,7 +244,7 @@ internal static class CommandTree
             }.WithAction(invoke, VerifyCommand.RunAsync),
             new Command(
                 "certs",
-                "Create TLS certificates for a cluster: a certificate authority, and certificates for silos and the API."
+                "Create TLS certificates for a cluster: a certificate authority, and certificates for the servers and the API."
             )
             {
                 Arguments.CertificateFolder,

@@ -99,6 +99,18 @@ internal static class FakeSweep
         return sweep;
     }
 
+    /// <summary>Changes a sweep to the default metric, and keeps the order of its trials.</summary>
+    public static Sweep ByEnergyDistance(Sweep sweep)
+    {
+        sweep.Spec.Metric = new() { Name = MetricNames.EnergyDistance, Goal = "minimize" };
+        foreach (var trial in sweep.Status.Trials.Where(trial => trial.HasValue))
+        {
+            trial.Metrics[MetricNames.EnergyDistance] = trial.Value = 0.72 - trial.Value;
+        }
+
+        return sweep;
+    }
+
     /// <summary>Returns a sweep whose trials all failed before their first checkpoint, two for one reason and one for another.</summary>
     public static Sweep Failed(string id)
     {
@@ -174,7 +186,7 @@ internal static class FakeSweep
             Name = $"step-{step:000000}-e1",
             Step = step,
             Epoch = 1,
-            Metrics = { ["diversity"] = At(trial, step) },
+            Metrics = { [MetricOf(trial)] = At(trial, step) },
             WeightsSha256 = new string('a', 64),
             StateSha256 = new string('b', 64),
             WrittenAt = _start.AddSeconds(step / 10.0).ToTimestamp(),
@@ -203,15 +215,21 @@ internal static class FakeSweep
             };
             if (step % 50 == 0)
             {
-                report.Metrics["diversity"] = At(trial, step);
+                report.Metrics[MetricOf(trial)] = At(trial, step);
             }
 
             yield return report;
         }
     }
 
-    private static double At(Trial trial, int step) =>
-        (trial.HasValue ? trial.Value : 0.5) * (1 - Math.Exp(-4.0 * step / Steps)) / (1 - Math.Exp(-4));
+    private static string MetricOf(Trial trial) =>
+        trial.Metrics.ContainsKey(MetricNames.EnergyDistance) ? MetricNames.EnergyDistance : "diversity";
+
+    private static double At(Trial trial, int step)
+    {
+        var (start, end) = (MetricOf(trial) == "diversity" ? 0 : 0.72, trial.HasValue ? trial.Value : 0.5);
+        return start + ((end - start) * (1 - Math.Exp(-4.0 * step / Steps)) / (1 - Math.Exp(-4)));
+    }
 
     private static Trial Draw(string sweep, int index, Random random, State state, bool withWords)
     {

@@ -153,7 +153,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         var folder = Directory
             .CreateDirectory(Path.Combine(AppContext.BaseDirectory, "../../../../../../artifacts/board"))
             .FullName;
-        Cluster.Add(FakeSweep.Create("contrastive-search", 10_000, running: 6));
+        Cluster.Add(FakeSweep.ByEnergyDistance(FakeSweep.Create("contrastive-search", 10_000, running: 6)));
         Cluster.Add(FakeSweep.Create("objectives", 240, withWords: true));
         (string Name, string Path)[] pages =
         [

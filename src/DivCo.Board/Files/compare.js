@@ -1,8 +1,8 @@
 // The comparison page. Each chart shows a metric of all trials, with one colour per trial. If the user enlarges a picture, all pictures are enlarged.
 import { listen, load } from './live.js';
-import { colours, course, element, floor, frame, scale, short, surface } from './draw.js';
+import { colours, course, element, floor, frame, gutter, scale, short, surface } from './draw.js';
 
-const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'], GUTTER = 46, BOTTOM = 22, ZOOM = 3.5, DECADES = 1e6;
+const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'], BOTTOM = 22, ZOOM = 3.5, DECADES = 1e6;
 const list = document.getElementById('compared');
 
 async function compare() {
@@ -19,11 +19,12 @@ async function compare() {
     const values = lines.flat().map(([, value]) => value), least = Math.min(...values), most = Math.max(...values);
     let x;
     const draw = surface(box, (pen, width, height, colour) => {
-      x = scale(0, last, GUTTER, width - 8);
       // A logarithmic axis covers at most six powers of ten. Otherwise, a loss that fell to 1e-30 would squeeze all other lines together.
       const isLog = log.checked && least > 0, low = isLog ? Math.max(least, most / DECADES) : floor(name, values);
       const along = scale(low, most, height - BOTTOM - 4, 8, isLog), y = Object.assign(value => along(Math.max(low, value)), along);
-      frame(pen, colour, { x, y, width, height, left: GUTTER - 6, bottom: BOTTOM - 2, rows: 3, whole: true });
+      const left = gutter(pen, y, 3);
+      x = scale(0, last, left + 6, width - 8);
+      frame(pen, colour, { x, y, width, height, left, bottom: BOTTOM - 2, rows: 3, whole: true });
       lines.forEach((line, i) => {
         Object.assign(pen, { strokeStyle: colour[HUES[i]], fillStyle: colour[HUES[i]], lineWidth: 1.7, lineJoin: 'round' });
         course(pen, name, line.map(([step, value]) => [x(step), y(value)]));

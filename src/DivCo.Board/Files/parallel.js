@@ -79,7 +79,7 @@ export function parallel(place, trials, { keep, open }) {
       pen.roundRect(Math.round(at.x) - 2.5, Math.min(low, high) - 2, 6, Math.abs(high - low) + 4, 3);
       pen.fill();
     }
-    Object.assign(pen, { textAlign: 'center', textBaseline: 'alphabetic', fillStyle: isLast ? colour.best : colour.ink, font: '600 12px Inter, system-ui, sans-serif' });
+    Object.assign(pen, { textAlign: 'center', textBaseline: 'alphabetic', fillStyle: isLast ? colour.accent : colour.ink, font: '600 12px Inter, system-ui, sans-serif' });
     // Move the names of the first and the last axis inwards if they don't fit.
     const name = fit(pen, axis.name, room), half = pen.measureText(name).width / 2;
     pen.fillText(name, Math.max(half, Math.min(width - half, at.x)), 18);

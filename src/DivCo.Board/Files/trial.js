@@ -1,11 +1,11 @@
 // The page of a trial: its sample pictures, and charts of its metrics. All charts show the values at the step under the pointer.
 import { listen, load, on } from './live.js';
-import { colours, course, element, floor, frame, hues, scale, short, surface } from './draw.js';
+import { colours, course, element, floor, frame, gutter, hues, scale, short, surface } from './draw.js';
 
 const find = id => document.getElementById(id), here = location.pathname.replace(/\/$/, '');
 const place = find('training'), { metric } = place.dataset, workers = +place.dataset.workers;
 const { points, events } = await load(`${here}/history`);
-const GUTTER = 46, BOTTOM = 22;
+const BOTTOM = 22;
 let plots = [], pointed = null;
 
 /** Groups metrics into charts: the sweep's metric, the two losses together, each other metric, and the speed. */
@@ -37,12 +37,12 @@ function plot(names) {
   const draw = surface(box, (pen, width, height, colour) => {
     const lines = names.map(name => points.filter(point => Number.isFinite(point.metrics[name])).map(point => [point.step, point.metrics[name]]));
     const values = lines.flat().map(([, value]) => value);
-    x = scale(0, points.at(-1).step, GUTTER, width - 8);
-    const y = scale(floor(names[0], values), Math.max(...values), height - BOTTOM - 4, 8);
+    const y = scale(floor(names[0], values), Math.max(...values), height - BOTTOM - 4, 8), left = gutter(pen, y, 3);
+    x = scale(0, points.at(-1).step, left + 6, width - 8);
     Object.assign(pen, { fillStyle: colour.bad, globalAlpha: 0.13 });
     for (const span of lacks()) pen.fillRect(x(span.from), 0, x(span.to) - x(span.from), height - BOTTOM);
     pen.globalAlpha = 1;
-    frame(pen, colour, { x, y, width, height, left: GUTTER - 6, bottom: BOTTOM - 2, rows: 3, whole: true });
+    frame(pen, colour, { x, y, width, height, left, bottom: BOTTOM - 2, rows: 3, whole: true });
     lines.forEach((line, i) => {
       const hue = names.length > 1 ? hues(colour)[i] : colour.accent;
       Object.assign(pen, { strokeStyle: hue, fillStyle: hue, lineWidth: 1.6, lineJoin: 'round' });

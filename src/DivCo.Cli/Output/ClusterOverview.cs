@@ -35,7 +35,7 @@ internal sealed record ClusterOverview(
             new("left", 3),
             new("samples/s", 4),
             new("loss_g", 6),
-            new("epoch", 7),
+            new("starts", 7),
             new("devices", 8, IsText: true),
             new("", 5, IsText: true),
         ];

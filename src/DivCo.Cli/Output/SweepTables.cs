@@ -11,6 +11,9 @@ internal static class SweepTables
     /// <summary>Number of lines on the screen that aren't table rows: two above the table, its heading, and the shell prompt.</summary>
     private const int LinesAround = 8;
 
+    /// <summary>Number of lines that a summary needs besides its rows, its paths and the description of its metric.</summary>
+    private const int LinesAroundSummary = 7;
+
     private const int UsualHeight = 24;
 
     /// <summary>Returns the live view of a sweep: its progress, and as many trials as fit on the screen, running ones first.</summary>
@@ -81,9 +84,10 @@ internal static class SweepTables
     {
         var estimate = SweepEstimate.Create(sweep);
         var left = estimate.Left is { } time ? $"  about {Display.Format(time)} left" : "";
+        var started = sweep.Status.Trials.Count(trial => trial.State != State.Queued || trial.Step > 0);
         return string.Create(
             System.Globalization.CultureInfo.InvariantCulture,
-            $"{estimate.RenderBar(length)} {estimate.Share:P0}{left}  {sweep.Status.Trials.Count} of {Display.Count(estimate.Trials, "trial")} started"
+            $"{estimate.RenderBar(length)} {estimate.Share:P0}{left}  {started} of {Display.Count(estimate.Trials, "trial")} started"
         );
     }
 
@@ -117,8 +121,9 @@ internal static class SweepTables
         onlyBest &= trials.Count > 1;
 
         // 1. Choose the trials that fit on the screen.
-        var (height, width) = (GetHeight(terminal, console), Math.Max(1, console.Profile.Width));
-        var around = LinesAround + (((MetricNames.Caveat(ComparedMetric(sweep)) ?? "").Length + width - 1) / width);
+        var height = GetHeight(terminal, console);
+        var meaning = new Rows(DescribeMetric(sweep).Select(line => new Text(line)));
+        var around = LinesAroundSummary + Segment.SplitLines(meaning.GetSegments(console)).Count;
         var shown = trials.ToList();
         var places = trials.SelectMany(PlacesOf).ToList();
         var fits = trials.Count + places.Count + around <= height;
@@ -137,7 +142,7 @@ internal static class SweepTables
 
         // 2. Write the results.
         console.Write(CreateSummaryTable(sweep, shown, console.Profile.Width));
-        WriteMeaning(terminal, sweep);
+        console.Write(meaning); // breaks long lines between words
         places.ForEach(terminal.Out.WriteLine);
 
         // 3. Print the command that shows the rest.
@@ -218,26 +223,24 @@ internal static class SweepTables
     }
 
     /// <summary>Explains the metric by which trials are compared.</summary>
-    private static void WriteMeaning(Terminal terminal, Sweep sweep)
+    private static IEnumerable<string> DescribeMetric(Sweep sweep)
     {
         var compared = ComparedMetric(sweep);
         if (MetricNames.RealImages(compared, sweep.Spec?.Trial?.Task ?? "") is { } real)
         {
-            terminal.Out.WriteLine($"{MetricNames.Heading(compared)}: {real}");
+            yield return $"{MetricNames.Heading(compared)}: {real}";
         }
 
         if (MetricNames.Caveat(compared) is { } caveat && sweep.Status.Trials.Any(trial => trial.HasValue))
         {
-            terminal.Out.WriteLine(caveat);
+            yield return caveat;
         }
 
         var hasWinner = sweep.Status.Best.Length > 0 && sweep.Status.Trials.Count > 1;
         if (hasWinner && KnownMetrics.Describe(compared) is { Length: > 0 } meaning)
         {
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
-            terminal.Out.WriteLine(
-                $"best: the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)"
-            );
+            yield return $"best: the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
         }
     }
 

@@ -15,7 +15,7 @@ internal sealed class ServerSettings
     private const string PortRange = "must be from 0 to 65535";
 
     [
-        Description("all, silo (grains and devices) or gateway (only the API, for silos elsewhere)"),
+        Description("all, silo (trains and coordinates, without the API) or gateway (only the API)"),
         EnumDataType(typeof(ServerRole), ErrorMessage = "must be all, silo or gateway")
     ]
     public ServerRole Role { get; init; }
@@ -35,7 +35,7 @@ internal sealed class ServerSettings
     public string Cluster { get; init; } = "divco";
 
     [Description(
-        "Devices of this silo: all (the GPUs, or a CPU thread per core if there are none), cuda:all, cuda:0,2 (PyTorch's numbers), cpu:2, cpu:0 for none, or sim:16 to simulate training"
+        "Devices of this server: all (the GPUs, or a CPU thread per core if there are none), cuda:all, cuda:0,2 (PyTorch's numbers), cpu:2, cpu:0 for none, or sim:16 to simulate training"
     )]
     public string Devices { get; init; } = "all";
 
@@ -113,7 +113,7 @@ internal sealed class ServerSettings
     [Description("Health and metrics port; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]
     public int AdminPort { get; init; } = 7402;
 
-    [Description("Orleans silo port; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]
+    [Description("Port for other servers; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]
     public int SiloPort { get; init; } = 7403;
 
     [Description("Orleans client port; 0: any free one"), Range(0, ushort.MaxValue, ErrorMessage = PortRange)]
@@ -163,7 +163,7 @@ internal sealed class ServerSettings
 
     [
         Description(
-            "Stop this silo when no trial has used its devices for this many minutes; for silos that an autoscaler starts"
+            "Stop this server when no trial has used its devices for this many minutes; for servers that an autoscaler starts"
         ),
         Range(0.01, 10080, ErrorMessage = "must be from 0.01 to 10080 minutes")
     ]

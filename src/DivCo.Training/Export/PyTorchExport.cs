@@ -153,8 +153,8 @@ internal static class ModelCard
         $"""
             ---
             library_name: pytorch
-            pipeline_tag: {(model.Classes is null ? "image-to-image" : "unconditional-image-generation")}
-            tags: [gan, image-generation, divco]
+            pipeline_tag: {(model.Classes is null ? "image-to-image" : "other")}
+            tags: [gan, image-generation, divco{(model.Classes is null ? "" : ", class-conditional")}]
             ---
 
             # {Title(model)}

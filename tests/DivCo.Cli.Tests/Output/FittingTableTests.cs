@@ -125,6 +125,18 @@ public sealed class FittingTableTests
     }
 
     [Fact]
+    public void Queued_trials_do_not_count_as_started()
+    {
+        var sweep = Sweep(trials: 3);
+        (sweep.Status.Trials[2].State, sweep.Status.Trials[2].Step) = (State.Queued, 0);
+        var live = new StringWriter();
+        new Terminal(live, TextWriter.Null, live: false)
+            .CreateConsole()
+            .Write(SweepTables.RenderProgress(sweep, 200, 24));
+        Assert.Matches(@" 2 of \d+ trials", live.ToString());
+    }
+
+    [Fact]
     public void A_trial_that_failed_because_of_NaN_has_one_reason()
     {
         var sweep = Sweep(trials: 1);
