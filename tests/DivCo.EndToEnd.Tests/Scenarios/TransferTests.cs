@@ -251,6 +251,48 @@ public sealed class TransferTests
         Assert.Equal(pack, await File.ReadAllBytesAsync(Assert.Single(Uploads(scenario, "*")), Cancel));
     }
 
+    [Fact]
+    public async Task Add_sends_another_folder_ranges_are_refused_and_viewers_get_no_images()
+    {
+        await using var scenario = new Scenario();
+        scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
+        Draw(Path.Combine(scenario.Folder, "photos"), images: 4);
+        Draw(Path.Combine(scenario.Folder, "scans"), images: 5);
+        var (submitter, viewer) = (await CreateToken("submitter"), await CreateToken("viewer"));
+        await scenario.Server("only", options: ["--tokens", scenario.TokenFile()]);
+        scenario.Environment["DIVCO_TOKEN"] = submitter;
+
+        var range = Large
+            .Replace(", load_size: 1024", "")
+            .Replace(
+                "  trial:",
+                "  method: random\n  parameters: {dataset.load_size: {distribution: int_uniform, min: 32, max: 40} }\n  limits: {max_trials: 2}\n  trial:"
+            );
+        var refused = await scenario.Run("submit", scenario.Write("range.yaml", range));
+        refused.MustEndWith(2);
+        Assert.Mentions(refused.Errors, "parameters", "values", "range");
+
+        var sweep = await scenario.Submit(
+            Large
+                .Replace(", path: photos, load_size: 1024", "")
+                .Replace("  trial:", "  parameters: {dataset.path: {values: [photos]} }\n  trial:")
+        );
+        (await scenario.Run("add", sweep.Id, "dataset.path=scans")).MustSucceed();
+        Assert.Equal(2, (await sweep.WaitForSuccess()).Status.Counts.Succeeded);
+        (await scenario.Run("download", sweep.Id, "--to", "all")).MustSucceed();
+        Assert.Equal(6, Directory.GetFiles(Path.Combine(scenario.Folder, "all", ".uploads")).Length);
+
+        scenario.Environment["DIVCO_TOKEN"] = viewer;
+        (await scenario.Run("download", sweep.Id, "--to", "viewed")).MustSucceed();
+        Assert.Equal(
+            [sweep.Id],
+            Directory.GetFileSystemEntries(Path.Combine(scenario.Folder, "viewed")).Select(Path.GetFileName)
+        );
+
+        async Task<string> CreateToken(string role) =>
+            (await scenario.Run("token", role, "--role", role, "--file", "tokens")).Output.Trim();
+    }
+
     /// <summary>Answers each request with the rest of the content in one chunk, whatever the header has announced.</summary>
     private static async Task<StatusCode> Upload(Server server, FileChunk header, byte[] content)
     {
