@@ -8,13 +8,14 @@
     sweep.history(0)["loss_g"].plot()
     sweep.picture(0)
 """
-__all__ = ["Checkpoint", "Client", "Picture", "Sweep"]
+import importlib
+
+__all__ = ["Checkpoint", "Client", "Picture", "Sweep", "write_pack"]
 
 
 def __getattr__(name):
-    """Imports the client on first use, so that the modules for PyTorch work without gRPC and the generated code."""
+    """Imports the client on first use, so that the modules for PyTorch and packs work without gRPC and the generated code."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from . import client
-
-    return getattr(client, name)
+    module = "packs" if name == "write_pack" else "client"
+    return getattr(importlib.import_module(f"{__name__}.{module}"), name)

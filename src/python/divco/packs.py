@@ -1,0 +1,209 @@
+"""Writes arrays into a pack, on which divco trains. This is how TIFF, NumPy, DICOM and all other formats come in.
+
+    import divco, tifffile
+
+    divco.write_pack("scans/train.pack", map(tifffile.imread, files))
+
+Needs only NumPy. docs/images.md is the guide, and docs/packs.md defines the format.
+"""
+import hashlib
+import itertools
+import json
+import math
+import numbers
+import os
+import pathlib
+import struct
+import uuid
+import zlib
+
+import numpy as np
+
+_TYPES = ("uint8", "uint16", "int16", "float32")
+_MAX_CHANNELS = 256
+_MAX_SIDE = 16_384
+_MAX_SAMPLE_BYTES = 1 << 30
+_MAX_SAMPLES = 30_000_000
+_MISSING = object()
+
+
+def write_pack(
+    path,
+    images,
+    *,
+    inputs=None,
+    classes=None,
+    domains=None,
+    names=None,
+    range=None,
+    label_map=None,
+    input_range=None,
+    input_label_map=None,
+    channels_last=False,
+):
+    """Writes a pack, and returns its SHA-256. Only one sample is in memory at a time. If anything fails, an existing pack stays as it was.
+
+    Args:
+        path: File to write or replace. Its name ends with .pack.
+        images: The images that a model should generate: any iterable of arrays or CPU tensors, [height, width] or [channels, height, width].
+            Their sizes may differ. They all have the same type: uint8, uint16, int16 or float32. Other floats are rounded to float32.
+        inputs: For pairs, the input of each image. It has that image's height and width, and any channels and type.
+        classes: The class of each image, as a name or a whole number. Without inputs, classes and domains, all images are one class.
+        domains: For translation without pairs, the domain of each image: one of two names.
+        names: All classes or domains, in the model's order. By default, those that occur, sorted. Give it if a test pack lacks some classes.
+        range: The two values of images that become -1 and 1. dataset.range in a sweep file overrides it.
+        label_map: Makes images label maps, and lists the values that they can have, such as [0, 1, 7].
+        input_range, input_label_map: The same for inputs.
+        channels_last: True if the arrays are [height, width, channels].
+
+    Raises:
+        ValueError: An argument or an array can't be used. The message names it, and says what to do.
+    """
+    path = pathlib.Path(path)
+    given = {name: values for name, values in (("inputs", inputs), ("classes", classes), ("domains", domains)) if values is not None}
+    if path.suffix != ".pack":
+        raise ValueError(f"path is {path}; use a name that ends with .pack")
+    if len(given) > 1:
+        raise ValueError(f"{' and '.join(given)} can't be combined; give one of them")
+    if inputs is None and (input_range is not None or input_label_map is not None):
+        raise ValueError("input_range and input_label_map describe inputs; give inputs, or use range and label_map")
+    if names is not None and classes is None and domains is None:
+        raise ValueError("names lists classes or domains; give one of them, or remove names")
+
+    parts = [] if inputs is None else [_Part("inputs", "input_", input_range, input_label_map, channels_last)]
+    parts.append(_Part("images", "", range, label_map, channels_last))
+    path.parent.mkdir(parents=True, exist_ok=True)
+    unfinished = path.with_name(f".{path.name}.{uuid.uuid4().hex}")
+    try:
+        with open(unfinished, "xb") as file:
+            rows, labels = [], []
+            for number, (image, other) in enumerate(_zip(images, given)):
+                rows.append(_write_sample(file, number, parts, [image] if inputs is None else [other, image]))
+                labels.append(_name_of(other) if inputs is None else None)
+            if not 0 < len(rows) <= _MAX_SAMPLES:
+                raise ValueError(f"images has {len(rows)} arrays; give 1 to {_MAX_SAMPLES}")
+
+            kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), None), "classes")
+            names = [] if kind == "pairs" else _list_names(kind, labels, names)
+            positions = {name: position for position, name in enumerate(names)}
+            index = b"".join(start + struct.pack("<i", positions.get(label, 0)) + hashes for (start, hashes), label in zip(rows, labels))
+            description = json.dumps({"kind": kind, "names": names, "parts": [part.description for part in parts]}).encode()
+            identity = hashlib.sha256(index + description).digest()
+            file.write(index + description + struct.pack("<qq", len(rows), len(description)) + identity + b"DIVCOPK1")
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(unfinished, path)
+    finally:
+        unfinished.unlink(missing_ok=True)
+    return identity.hex()
+
+
+class _Part:
+    """The images or the inputs of a pack. The first array decides the channels and the type of all."""
+
+    def __init__(self, name, prefix, limits, labels, channels_last):
+        self.name, self.prefix, self.channels_last = name, prefix, channels_last
+        self.description, self.labels = {}, None
+        if limits is not None and labels is not None:
+            raise ValueError(f"a label map has no range; remove {prefix}range or {prefix}label_map")
+        if limits is not None:
+            limits = [float(limit) for limit in limits]
+            if len(limits) != 2 or not -math.inf < limits[0] < limits[1] < math.inf:
+                raise ValueError(f"{prefix}range is {limits}; give two finite numbers, the lower one first")
+            self.description["range"] = limits
+        if labels is not None:
+            self.labels = list(labels)
+            are_whole = all(isinstance(label, numbers.Integral) and 0 <= label <= 65_535 for label in self.labels)
+            if not are_whole or not 2 <= len(set(self.labels)) == len(self.labels) <= _MAX_CHANNELS:
+                raise ValueError(f"{prefix}label_map is {self.labels}; list 2 to {_MAX_CHANNELS} different whole numbers from 0 to 65535")
+            self.description["labels"] = [str(int(label)) for label in self.labels]
+
+    def convert(self, number, image):
+        """Returns an image as the pack stores it, [channels, height, width]."""
+        name, array = f"{self.name}[{number}]", np.asarray(image)
+        shape = list(array.shape)
+        if array.ndim not in (2, 3):
+            raise ValueError(f"{name} has shape {shape}; give [height, width] or [channels, height, width]")
+        if array.ndim == 2:
+            array = array[None]
+        elif self.channels_last:
+            array = array.transpose(2, 0, 1)
+        elif shape[2] <= 4 < shape[0]:
+            raise ValueError(f"{name} has shape {shape}, which looks like [height, width, channels]; pass channels_last=True")
+        if array.size == 0 or len(array) > _MAX_CHANNELS or max(array.shape[1:]) > _MAX_SIDE:
+            raise ValueError(f"{name} has shape {shape}; use 1 to {_MAX_CHANNELS} channels, and sides of 1 to {_MAX_SIDE} pixels")
+
+        array = self._check_numbers(name, array) if self.labels is None else self._find_labels(name, array)
+        for key, found in (("channels", len(array)), ("type", array.dtype.name)):
+            if self.description.setdefault(key, found) != found:
+                raise ValueError(f"{name} has {key} {found}, but {self.name}[0] has {self.description[key]}; convert all to the same")
+        return array.astype(array.dtype.newbyteorder("<"), copy=False)
+
+    def _check_numbers(self, name, array):
+        if array.dtype.kind == "f":
+            array = array.astype(np.float32, copy=False)
+            if not np.isfinite(array).all():
+                raise ValueError(f"{name} has values that are NaN or infinite; replace them, for example with numpy.nan_to_num")
+        if array.dtype.name not in _TYPES:
+            raise ValueError(f"{name} has type {array.dtype}; convert it to one of {', '.join(_TYPES)}, or list its labels in {self.prefix}label_map")
+        return array
+
+    def _find_labels(self, name, array):
+        if len(array) != 1:
+            raise ValueError(f"{name} has {len(array)} channels, but a label map has one, with the label of each pixel")
+        values, places = np.unique(array, return_inverse=True)
+        unknown = [value for value in values.tolist() if value not in self.labels]
+        if unknown:
+            raise ValueError(f"{name} has the values {unknown[:10]}, which aren't in {self.prefix}label_map; add them")
+        positions = np.array([self.labels.index(value) for value in values.tolist()], np.uint8)
+        return positions[places].reshape(array.shape)
+
+
+def _zip(images, given):
+    """Yields each image with its input, class or domain."""
+    if not given:
+        yield from zip(images, itertools.repeat("images"))
+        return
+    [(name, others)] = given.items()
+    for number, (image, other) in enumerate(itertools.zip_longest(images, others, fillvalue=_MISSING)):
+        if image is _MISSING or other is _MISSING:
+            shorter = "images" if image is _MISSING else name
+            raise ValueError(f"images and {name} must have the same length, but {shorter} ends after {number}")
+        yield image, other
+
+
+def _write_sample(file, number, parts, images):
+    """Writes a sample, and returns the bytes of its row before and after the label."""
+    arrays = [part.convert(number, image) for part, image in zip(parts, images)]
+    first, last = list(arrays[0].shape[1:]), list(arrays[-1].shape[1:])
+    if first != last:
+        raise ValueError(f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them")
+    pixels = b"".join(array.tobytes() for array in arrays)
+    if len(pixels) > _MAX_SAMPLE_BYTES:
+        raise ValueError(f"images[{number}] has {len(pixels)} bytes; cut it into pieces of at most {_MAX_SAMPLE_BYTES}")
+    start = struct.pack("<qii", file.tell(), *first)
+    file.write(pixels)
+    return start, struct.pack("<I", zlib.crc32(pixels)) + hashlib.sha256(pixels).digest()
+
+
+def _name_of(label):
+    """Returns the name of a class or domain. NumPy's and PyTorch's scalars are named by their values."""
+    return str(label.item() if hasattr(label, "item") else label)
+
+
+def _list_names(kind, labels, names):
+    if names is None:
+        are_numbers = all(label.isdecimal() for label in labels)
+        names = sorted(dict.fromkeys(labels), key=int if are_numbers else None)
+    names = [_name_of(name) for name in names]
+    for name in names:
+        if not 0 < len(name) <= 255 or not name.isprintable() or "/" in name or name in (".", ".."):
+            raise ValueError(f"{kind} has the name {name!r}; use 1 to 255 printable characters, without /")
+    unknown = sorted(set(labels) - set(names))
+    if unknown:
+        raise ValueError(f"{kind} has {unknown[:10]}, which aren't in names; add them")
+    if len(set(names)) < len(names):
+        raise ValueError("names has a name twice; list each once")
+    if kind == "domains" and len(names) != 2:
+        raise ValueError(f"domains has the names {names[:10]}; use exactly two")
+    return names
