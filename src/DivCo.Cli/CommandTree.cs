@@ -27,6 +27,7 @@ internal static class CommandTree
             {
                 InitCommand.Folder,
                 InitCommand.File,
+                InitCommand.Crop,
             }.WithAction(invoke, InitCommand.RunAsync),
             new Command("run", "Train a sweep on this machine, without a running cluster.")
             {

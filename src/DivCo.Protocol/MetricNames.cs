@@ -6,7 +6,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
-    public const int Version = 1;
+    public const int Version = 2;
 
     /// <summary>Discriminator loss of the step.</summary>
     public const string LossD = "loss_d";

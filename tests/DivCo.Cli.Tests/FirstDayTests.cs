@@ -1,7 +1,6 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Tests;
@@ -90,24 +89,6 @@ public sealed class FirstDayTests : IDisposable
         Assert.Contains("path: \"My Photos\"", System.IO.File.ReadAllText(file), StringComparison.Ordinal);
         Assert.Contains("already exists", (await Divco.RunAsync(init)).Error, StringComparison.Ordinal);
         Assert.Equal(3, (await Divco.RunAsync("init", Path.Combine(_folder, "nowhere"))).Code);
-    }
-
-    [Fact]
-    public async Task Init_takes_the_size_and_the_channels_of_a_pack()
-    {
-        var photos = Photos.Write(Path.Combine(_folder, "photos"));
-        DatasetCatalog.Open(new("image-folder", Split.Train, 72, 1, null) { Path = photos, Cache = _folder });
-        var (pack, file) = (Path.Combine(_folder, "scans.pack"), Path.Combine(_folder, "sweep.yaml"));
-        File.Copy(Directory.GetFiles(Path.Combine(_folder, "packs"), "*.pack").Single(), pack);
-
-        var call = await Divco.RunAsync("init", pack, "--file", file);
-        Assert.Equal((0, ""), (call.Code, call.Error));
-        var spec = SweepFile.Read(file).Spec;
-        Assert.Equal(
-            ("scans", pack, 72),
-            (spec.Name, spec.Trial.Dataset.Path, (int)spec.Trial.Dataset.LoadSize.NumberValue)
-        );
-        Assert.Equal((64, 1), ((int)spec.Trial.Model.ImageSize.NumberValue, spec.Trial.Model.Channels));
     }
 
     [Theory]

@@ -1,5 +1,3 @@
-using DivCo.Training.Export;
-
 namespace DivCo.Cli.Tests;
 
 internal static class Photos

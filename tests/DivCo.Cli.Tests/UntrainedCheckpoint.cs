@@ -16,6 +16,9 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 {
     public ModelSpec Model { get; init; } = new() { Width = 2 };
 
+    /// <summary>Settings of the images of a model that translates them.</summary>
+    public DatasetSpec Dataset { get; init; } = new();
+
     public string[] Classes { get; init; } = ["disc", "square", "diamond", "ring"];
 
     public int Step { get; init; } = 2;
@@ -38,7 +41,7 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 
         var dataset = hasClasses
             ? new DatasetSpec { Name = "modes" }
-            : new DatasetSpec { Name = "image-folder", Path = "gone" };
+            : new DatasetSpec(Dataset) { Name = "image-folder", Path = "gone" };
         var spec = new SweepSpec
         {
             Name = "x",

@@ -84,9 +84,10 @@ public sealed class FieldLimitTests
     [Fact]
     public void Every_numeric_field_has_a_limit_and_a_case()
     {
-        var numeric = SweepFields.Paths.All.Where(path =>
-            SweepFields.Paths.Find(path)!.FieldType is not (FieldType.String or FieldType.Bool)
-        );
+        var lists = TrialFields.All.Where(field => field.Rule is FieldRule.List).Select(field => $"trial.{field.Path}");
+        var numeric = SweepFields
+            .Paths.All.Except(lists)
+            .Where(path => SweepFields.Paths.Find(path)!.FieldType is not (FieldType.String or FieldType.Bool));
         var tried = _cases.Values.SelectMany(one => one.Fields.Split(' ')).Concat(_belowSteps).Distinct();
         Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
         Assert.All(numeric.Where(path => !path.EndsWith("seed", StringComparison.Ordinal)), path =>
@@ -108,6 +109,26 @@ public sealed class FieldLimitTests
         var spec = Create(fields, trial);
         Assert.Empty(SweepSpecRules.Check(spec));
         use(spec);
+    }
+
+    [Fact]
+    public void The_most_labels_and_the_widest_range_work()
+    {
+        using var tree = new ImageTree()
+            .Add("A/0.png", ImagePng.Draw(32, 32, 1, 16, (_, x, y) => 65_535 - (((32 * y) + x) % 256)))
+            .Add("B/0.png", ImagePng.Draw(32, 32, 1, 16, (_, _, _) => 65_535));
+        var spec = Create("trial.model.input_channels", "task=paired dataset.name=image-folder dataset.path=images");
+        spec.Trial.Dataset.InputLabelMap = Value.ForList([
+            .. Enumerable.Range(65_280, 256).Select(label => Value.ForNumber(label)),
+        ]);
+        spec.Trial.Dataset.Range = Value.ForList(Value.ForNumber(float.MinValue), Value.ForNumber(float.MaxValue));
+        Assert.Empty(SweepSpecRules.Check(spec));
+        var request = DatasetRequest.For(Parse(spec), Split.Train, null) with { Path = tree.Root, LoadSize = null };
+        var pairs = (ImagePairs)DatasetCatalog.Open(request);
+        var (input, target) = (new float[pairs.InputLength], new float[pairs.ImageLength]);
+        pairs.CopyPair(0, Augmentation.None, input, target);
+        Assert.All(input.Chunk(32 * 32), channel => Assert.Equal(4, channel.Count(value => value == 1)));
+        Assert.All(target, value => Assert.Equal(0, value, 1e-30));
     }
 
     [Fact]

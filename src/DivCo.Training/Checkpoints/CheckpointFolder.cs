@@ -384,7 +384,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
             CheckpointManifest.CurrentArithmetic,
             facts.Inexact ? true : null,
             facts.Preparation?.LoadSize,
-            facts.Preparation?.Crop
+            facts.Preparation?.Crop,
+            facts.Preparation?.Format,
+            facts.Preparation?.InputFormat
         ).WithContentHash();
         CheckpointFile written = DurableFiles.Write(Path.Combine(folder, CheckpointReader.ManifestFile), file =>
             file.Write(manifest.Encode())

@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Checkpoints;
@@ -42,9 +43,11 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// True if the trial resumed from a checkpoint with different arithmetic, so training from the start wouldn't give the same bits.
 /// </param>
 /// <param name="LoadSize">
-/// Height and width to which the images of an image folder were resized. Absent for other data sets.
+/// Height to which the images of an image folder were resized. Absent for other data sets.
 /// </param>
-/// <param name="Crop">True if only the centre square of each image was used. Absent if <paramref name="LoadSize"/> is absent.</param>
+/// <param name="Crop">True if only the centre of each image was used. Absent if <paramref name="LoadSize"/> is absent.</param>
+/// <param name="Format">Type, range or labels of the images that the model generates. Absent for ordinary 8-bit images.</param>
+/// <param name="InputFormat">The same for the inputs of pairs.</param>
 public sealed record CheckpointManifest(
     int FormatVersion,
     string TrialId,
@@ -63,7 +66,9 @@ public sealed record CheckpointManifest(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Arithmetic = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Inexact = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? LoadSize = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Crop = null
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Crop = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PixelFormat? Format = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PixelFormat? InputFormat = null
 )
 {
     /// <summary>
@@ -78,7 +83,7 @@ public sealed record CheckpointManifest(
     /// </summary>
     [JsonIgnore]
     public ImagePreparation? Preparation =>
-        LoadSize is { } size && Crop is { } crop ? new ImagePreparation(size, crop) : null;
+        LoadSize is { } size && Crop is { } crop ? new ImagePreparation(size, crop, Format, InputFormat) : null;
 
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]

@@ -386,9 +386,6 @@ public sealed class TrainingConfigException(string message, Exception? inner = n
 /// <summary>The images that a trial trains on, and their preparation.</summary>
 public sealed record DatasetConfig
 {
-    internal const int MinLoadSize = 32,
-        MaxLoadSize = 2048;
-
     [Setting(
         "dataset.name",
         "Data set to train on; image-folder means your own images.",
@@ -410,8 +407,9 @@ public sealed record DatasetConfig
     [Setting(
         "dataset.load_size",
         "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
-        Max = MaxLoadSize,
-        DefaultFrom = nameof(LoadSizeDefault)
+        Max = 2048,
+        DefaultFrom = nameof(LoadSizeDefault),
+        When = nameof(FieldConditions.Resized)
     )]
     public ImageSize? LoadSize { get; init; }
 
@@ -423,9 +421,18 @@ public sealed record DatasetConfig
     public required bool Flip { get; init; }
 
     /// <summary>
-    /// True if images of a folder are cropped to their central square before they are resized. Null to crop only if image sizes differ.
+    /// True if images of a folder are cropped to the model's proportions before they are resized. Null to crop only if image sizes differ.
     /// </summary>
     public bool? Crop { get; init; }
+
+    /// <summary>True if images keep their scale, and each step takes a random patch of the model's size.</summary>
+    public bool HasPatches { get; init; }
+
+    /// <summary>Format of the images that the model generates. Null for 8-bit images, or for the format that a pack has.</summary>
+    public PixelFormat? Format { get; init; }
+
+    /// <summary>Like <see cref="Format"/>, for the inputs of pairs.</summary>
+    public PixelFormat? InputFormat { get; init; }
 
     [Setting(
         "dataset.subfolders",
@@ -448,8 +455,8 @@ public sealed record DatasetConfig
 
     [Setting(
         "dataset.crop",
-        "Use the middle square of each image of an image-folder, or squeeze the whole image into a square.",
-        Values = ["center", "none"],
+        "For image-folder. center: resize the largest middle part with the model's proportions; none: squeeze the whole image; random: take random patches at the original scale.",
+        Values = ["center", "none", "random"],
         DefaultText = "center if images differ in size, else none"
     )]
     [Setting(
@@ -460,10 +467,16 @@ public sealed record DatasetConfig
         When = nameof(FieldConditions.Pairs),
         OtherNames = ["direction", "which_direction"]
     )]
-    internal static DatasetConfig Parse(TrialSpec trial) =>
-        TrialSettings.Read<DatasetConfig>(trial) with
+    internal static DatasetConfig Parse(TrialSpec trial)
+    {
+        var (images, inputs) = PixelFormat.Parse(trial);
+        return TrialSettings.Read<DatasetConfig>(trial) with
         {
             Crop = trial.Dataset.HasCrop ? trial.Dataset.Crop == "center" : null,
+            HasPatches = trial.Dataset.Crop == "random",
+            Format = images,
+            InputFormat = inputs,
             IsReversed = trial.Dataset.Direction == "BtoA",
         };
+    }
 }

@@ -1,3 +1,5 @@
+using System.Drawing;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Data;
@@ -13,11 +15,9 @@ public readonly record struct Augmentation(float CropX, float CropY, bool Flip)
     /// <summary>A crop of the centre, without mirroring.</summary>
     public static Augmentation None { get; } = new(0.5f, 0.5f, false);
 
-    /// <summary>Returns the x coordinate at which a crop window starts, for the given widths of image and window.</summary>
-    internal int Left(int width, int size) => Place(CropX, width, size);
-
-    /// <summary>Returns the y coordinate at which a crop window starts, for the given heights of image and window.</summary>
-    internal int Top(int height, int size) => Place(CropY, height, size);
+    /// <summary>Returns the crop window in an image that is at least as large.</summary>
+    internal Rectangle Window(ImageSize image, ImageSize size) =>
+        new(Place(CropX, image.Width, size.Width), Place(CropY, image.Height, size.Height), size.Width, size.Height);
 
     /// <summary>Mirrors an image horizontally, in place.</summary>
     /// <param name="rows">Rows of <paramref name="width"/> values, for any number of channels.</param>

@@ -27,9 +27,8 @@ public abstract class Dataset
     /// <summary>Files that were skipped because they can't be used, each with the reason.</summary>
     public IReadOnlyList<string> Skipped => Packed?.Facts.Report?.Skipped ?? [];
 
-    /// <summary>Settings with which the images were resized and cropped. Null for data sets that always have the model's size.</summary>
-    public ImagePreparation? Preparation =>
-        Packed?.Facts.Report is { } report ? new(Packed.Index.Rows[0].Width, report.Crop) : null;
+    /// <summary>Settings with which the images were prepared. Null for data sets that always have the model's size.</summary>
+    public ImagePreparation? Preparation => Packed?.Preparation;
 
     /// <summary>Why images come from their files instead of a pack, which is slow. Null if none has. It can appear during training.</summary>
     public string? Warning => Packed?.Warning;
@@ -39,6 +38,9 @@ public abstract class Dataset
 
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
+
+    /// <summary>Text that changes with every setting that gives other pixels, except for the model's size and channels.</summary>
+    internal string Form => $"{Packed?.Form}";
 
     /// <summary>The stored images. Null for data sets that compute their images.</summary>
     private protected virtual PackedImages? Packed => null;
@@ -65,13 +67,17 @@ public abstract class Dataset
     }
 }
 
-/// <summary>
-/// Settings with which the images of a folder were resized and cropped to a model's image size. <see cref="Dataset.Sha256"/> doesn't depend on these
-/// settings.
-/// </summary>
-/// <param name="LoadSize">Height and width after resizing, before a window of the model's size is cropped.</param>
-/// <param name="Crop">True if only the centre square of each image is used.</param>
-public sealed record ImagePreparation(int LoadSize, bool Crop);
+/// <summary>Settings with which the images of a folder or a pack were prepared. <see cref="Dataset.Sha256"/> doesn't depend on them.</summary>
+/// <param name="LoadSize">Height after resizing, before a window of the model's size is cropped. For patches, their height.</param>
+/// <param name="Crop">True if only the centre of each image is used.</param>
+/// <param name="Format">Format of the images that the model generates. Null for ordinary 8-bit images.</param>
+/// <param name="InputFormat">The same for the inputs of pairs.</param>
+public sealed record ImagePreparation(
+    int LoadSize,
+    bool Crop,
+    PixelFormat? Format = null,
+    PixelFormat? InputFormat = null
+);
 
 /// <summary>Thrown if a data set can't be used. The message names the field or file, the value found, the allowed values and the fix.</summary>
 public sealed class DatasetException(string message, Exception? inner = null) : Exception(message, inner)
@@ -124,10 +130,19 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     public bool Flip { get; init; }
 
     /// <summary>
-    /// <c>dataset.crop</c> of an image-folder: true to use only the centre square of each image. Null to crop only if the training images differ in
+    /// <c>dataset.crop</c> of an image-folder: true to use only the centre of each image. Null to crop only if the training images differ in
     /// size.
     /// </summary>
     public bool? Crop { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.HasPatches"/>
+    public bool HasPatches { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.Format"/>
+    public PixelFormat? Format { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.InputFormat"/>
+    public PixelFormat? InputFormat { get; init; }
 
     /// <summary><c>dataset.subfolders</c> of an image-folder: true to include images in subfolders of a class's folder.</summary>
     public bool Subfolders { get; init; }
@@ -160,6 +175,9 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             Path = dataset.Path,
             LoadSize = dataset.LoadSize,
             Crop = dataset.Crop,
+            HasPatches = dataset.HasPatches,
+            Format = dataset.Format,
+            InputFormat = dataset.InputFormat,
             Subfolders = dataset.Subfolders,
             IsReversed = dataset.IsReversed,
             Flip = dataset.Flip && split == Split.Train,

@@ -23,7 +23,7 @@ internal sealed class PublishedSource(
     public override string Title =>
         $"{Request.Name} in {Path.GetDirectoryName(files[0].Path)}, {Request.Split.ToString().ToLowerInvariant()}";
 
-    public override long Bytes => count * description.BytesOf(Request.ImageSize.Height, Request.ImageSize.Width);
+    public override long Bytes => count * description.BytesOf(Request.ImageSize);
 
     public override Func<int, byte[]> Reopen(SourceFacts facts, PackIndex index)
     {
@@ -36,7 +36,7 @@ internal sealed class PublishedSource(
         var (sha256, samples) = convert([.. files.Select(file => file.Read())]);
         foreach (var (label, levels) in samples)
         {
-            writer.Append(PackRow.For(levels, Request.ImageSize.Height), label, levels);
+            writer.Append(PackRow.For(levels, Request.ImageSize), label, levels);
         }
 
         return new SourceFacts(sha256, [.. files.Select(file => file.Path)]);

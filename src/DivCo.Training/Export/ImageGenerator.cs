@@ -149,8 +149,8 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     private Tensor Upload(Pixels image)
     {
         var device = model.Task.Device;
-        var host = new HostTensor<float>(1, image.Channels, image.Height, image.Width);
-        PixelValues.Scale(image.Levels, host.Values);
+        var host = new HostTensor<float>(1, image.Format.ModelChannels, image.Height, image.Width);
+        image.CopyTo(host.Values, new(0, 0, image.Width, image.Height));
         return device.Upload(host).index_select(2, Mirror(image.Height)).index_select(3, Mirror(image.Width));
 
         Tensor Mirror(int size)

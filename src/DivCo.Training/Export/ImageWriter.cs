@@ -9,8 +9,8 @@ namespace DivCo.Training.Export;
 /// <summary>A condition for which <see cref="ImageWriter"/> generates images.</summary>
 /// <param name="Number">The model's number of the condition. With an input, it only selects the direction of the translation.</param>
 /// <param name="Name">Start of the paths of its images, below the output folder.</param>
-/// <param name="Input">Path of an image to translate. Null to use the model's own condition.</param>
-public sealed record ImageCondition(int Number, string Name, string? Input = null);
+/// <param name="Input">An image to translate. Null to use the model's own condition.</param>
+public sealed record ImageCondition(int Number, string Name, InputImage? Input = null);
 
 /// <summary>Returns the latent of an image, [latent dim].</summary>
 /// <param name="condition">The <see cref="ImageCondition.Number"/>, which is the same for all inputs.</param>
@@ -18,7 +18,7 @@ public sealed record ImageCondition(int Number, string Name, string? Input = nul
 public delegate float[] LatentSource(int condition, int index);
 
 /// <summary>
-/// Writes generated images as PNG files, with their latents and an overview picture. It only keeps the images of that picture, so its memory
+/// Writes generated images as files, with their latents and an overview picture. It only keeps the images of that picture, so its memory
 /// doesn't grow with the number of images. It never replaces a file.
 /// </summary>
 /// <param name="count">Number of images for each condition.</param>
@@ -38,8 +38,10 @@ public sealed class ImageWriter(
     private const string LatentTensor = "latents";
     private const int MaxLatentBytes = 1 << 30;
 
-    private readonly int _length = generator.Channels * generator.ImageSize.Pixels;
+    private readonly int _length = generator.Colours * generator.ImageSize.Pixels;
     private readonly int _fitting = SampleGrid.CountFitting(generator.ImageSize);
+    private readonly PixelFormat _inputs = InputImages.GetFormat(config, ofInputs: true);
+    private readonly PixelFormat _results = InputImages.GetFormat(config, ofInputs: false);
 
     /// <summary>Number of columns of the picture that show the condition: 1 if it's an image, otherwise 0.</summary>
     private readonly int _first = generator.ConditionNames is null ? 1 : 0;
@@ -75,7 +77,15 @@ public sealed class ImageWriter(
     /// <summary>Returns the latent that gives a condition's images the look of an image file.</summary>
     /// <exception cref="InvalidDataException">The file isn't a usable image, or the model has no encoder.</exception>
     public static float[] ReadStyle(string path, ImageGenerator generator, TrainingConfig config, int condition) =>
-        generator.EncodeStyle(condition, InputImages.Read(path, config, isScaled: true))
+        generator.EncodeStyle(
+            condition,
+            InputImages.Read(
+                new(path, "", null),
+                InputImages.GetFormat(config, ofInputs: false),
+                config,
+                isScaled: true
+            )
+        )
         ?? throw new InvalidDataException(
             "the model has no encoder for styles; only architecture: bicycle_gan and reconstruction: cross_cycle have one"
         );
@@ -94,7 +104,7 @@ public sealed class ImageWriter(
             .OfType<string>()
             .Distinct()
             .ToList();
-        var (channels, size) = (generator.Channels, generator.ImageSize);
+        var (channels, size) = (generator.Colours, generator.ImageSize);
         var labels = conditions
             .Take(Rows)
             .Select(condition =>
@@ -153,15 +163,15 @@ public sealed class ImageWriter(
     /// <returns>The reason why the condition's input can't be used. Null if the images were written.</returns>
     private string? WriteBatch(string folder, int row, int first, float[] cells)
     {
-        var (number, name, path) = conditions[row];
+        var (number, name, file) = conditions[row];
         Pixels? input;
         try
         {
-            input = path is null ? null : InputImages.Read(path, config, ScalesInputs);
+            input = file is null ? null : InputImages.Read(file, _inputs, config, ScalesInputs);
         }
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {
-            return $"{path} {e.Message}";
+            return $"{file!.Path}{(file.ReadPacked is null ? "" : $" (image {name})")} {e.Message}";
         }
 
         var indices = Enumerable.Range(first, Math.Min(generator.Rows, count - first)).ToList();
@@ -171,38 +181,40 @@ public sealed class ImageWriter(
             [.. indices.SelectMany(index => latents(number, index))],
             input
         );
-        var (length, width) = (images.Length / indices.Count, input?.Width ?? generator.ImageSize.Width);
+        var (length, size) = (images.Length / indices.Count, input?.Size ?? generator.ImageSize);
         foreach (var index in indices)
         {
             var image = new ArraySegment<float>(images, (index - first) * length, length);
             var digits = $"{index}".PadLeft(Math.Max(4, $"{count - 1}".Length), '0');
-            var suffix = path is not null && count == 1 ? "" : $"-{digits}";
-            Create(Path.Combine(folder, $"{name}{suffix}.png"), ImagePng.Encode(image, generator.Channels, width));
+            var suffix = file is not null && count == 1 ? "" : $"-{digits}";
+            var result = Pixels.FromValues(image, size, _results);
+            var (ending, bytes) = ResultFile.Encode(result);
+            Create(Path.Combine(folder, $"{name}{suffix}{ending}"), bytes);
             if (index % Stride == 0)
             {
-                Show(_first + (index / Stride), () => ToPixels(image, width));
+                Show(_first + (index / Stride), result.ToValues);
             }
         }
 
         if (first == 0 && _first > 0)
         {
-            Show(column: 0, () => input ?? ToPixels(generator.ConditionImage(number)!, width));
+            Show(column: 0, () => input?.ToValues() ?? generator.ConditionImage(number)!);
         }
 
         return null;
 
-        void Show(int column, Func<Pixels> image)
+        void Show(int column, Func<float[]> read)
         {
             if (row < Rows && column < Columns)
             {
-                var square = InputImages.Scale(image(), generator.ImageSize.Height, crop: true);
-                PixelValues.Scale(square.Levels, Cell(cells, row, column));
+                var values = read();
+                var small = AreaResize.Apply(values, size, generator.ImageSize);
+                SampleGrid
+                    .ToVisible(small, values.Length / size.Pixels, generator.Colours)
+                    .CopyTo(Cell(cells, row, column));
             }
         }
     }
-
-    private Pixels ToPixels(IReadOnlyList<float> image, int width) =>
-        new(width, image.Count / generator.Channels / width, generator.Channels, [.. image.Select(SampleGrid.Level)]);
 
     private Span<float> Cell(float[] cells, int row, int column) =>
         cells.AsSpan(((row * Columns) + column) * _length, _length);

@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Export;
@@ -9,20 +10,32 @@ namespace DivCo.Training.Export;
 /// <summary>An image that a user wants a trained model to translate.</summary>
 /// <param name="Name">Path of its result below the output folder, without the extension.</param>
 /// <param name="Size">Width and height in the file's header. Null if the file isn't a usable image.</param>
-public sealed record InputImage(string Path, string Name, (int Width, int Height)? Size);
+public sealed record InputImage(string Path, string Name, (int Width, int Height)? Size)
+{
+    /// <summary>Reads the image from the pack at <see cref="Path"/>. Null for an image file.</summary>
+    internal Func<Pixels>? ReadPacked { get; init; }
+}
 
 /// <summary>The files that a user wants a trained model to translate. Only their headers are read in advance.</summary>
 /// <param name="LeftOut">The other files and folders, each with the reason.</param>
 public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList<string> LeftOut)
 {
     /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
-    /// <exception cref="DatasetException">A path doesn't exist, or two results would have the same name.</exception>
-    public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner)
+    /// <param name="side">0 for A, 1 for B. Of a pack with pairs or domains, only these images are listed.</param>
+    /// <exception cref="DatasetException">A path doesn't exist, a pack is damaged, or two results would have the same name.</exception>
+    public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner, int side = 0)
     {
+        List<InputImage> packed = [];
         List<(string Path, string Name)> files = [];
         List<string> leftOut = [];
         foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct())
         {
+            if (!Directory.Exists(path) && DatasetCatalog.Exists(path))
+            {
+                packed.AddRange(ListPack(path, paths.Count > 1 ? Path.GetFileNameWithoutExtension(path) : "", side));
+                continue;
+            }
+
             if (!Directory.Exists(path))
             {
                 files.Add(
@@ -56,7 +69,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
                 var (path, name) = files[(int)number];
                 var stem = Path.ChangeExtension(name, null);
                 return new InputImage(path, uses[stem] > 1 ? name : stem, ReadSize(path));
-            })];
+            }), .. packed];
         return
             images.GroupBy(image => image.Name).FirstOrDefault(same => same.Count() > 1)?.ToList()
                 is [var one, var other, ..]
@@ -70,17 +83,42 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
     public static Dataset CreatePlaceholder(TrainingConfig config) =>
         config.Task == Rules.Tasks.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
 
-    /// <summary>Decodes an image, in grey or colour like the model's.</summary>
-    /// <param name="isScaled">True to crop or squeeze it to the model's size, as in training.</param>
+    /// <summary>Returns the format of a model's results, or of the images that it translates.</summary>
+    internal static PixelFormat GetFormat(TrainingConfig config, bool ofInputs) =>
+        ofInputs && config.Task == Rules.Tasks.Paired
+            ? config.Dataset.InputFormat ?? new(config.Model.InputChannels, PixelFormat.Bytes)
+            : config.Dataset.Format ?? new(config.Model.Channels, PixelFormat.Bytes);
+
+    /// <summary>Reads an image as training does.</summary>
+    /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>
     /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>
-    internal static Pixels Read(string path, TrainingConfig config, bool isScaled)
+    internal static Pixels Read(InputImage input, PixelFormat format, TrainingConfig config, bool isScaled)
     {
-        var image = ImageDecoder.Decode(ImageScan.ReadBytes(path)).WithChannels(config.Model.Channels);
-        return isScaled ? Scale(image, config.Model.ImageSize.Height, config.Dataset.Crop ?? true) : image;
+        var (size, dataset) = (config.Model.ImageSize, config.Dataset);
+        var form = new ImageForm(
+            [format],
+            isScaled && !dataset.HasPatches ? size : default(ImageSize?),
+            dataset.Crop ?? true
+        );
+        var image = input.ReadPacked?.Invoke() ?? ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
+        image = form.Prepare(image, part: 0).Extend(isScaled ? size : default);
+        return isScaled ? image.Window(Augmentation.None.Window(image.Size, size)) : image;
     }
 
-    internal static Pixels Scale(Pixels image, int size, bool crop) =>
-        new(size, size, image.Channels, BicubicResize.ToSquare(crop ? image.MiddleSquare() : image, size));
+    /// <summary>Names each image by the position of its sample.</summary>
+    private static IEnumerable<InputImage> ListPack(string path, string folder, int side)
+    {
+        var pack = DataPack.Map(path, "--input");
+        var (rows, kind) = (pack.Index.Rows, pack.Index.Description.Kind);
+        var digits = Math.Max(4, $"{rows.Length - 1}".Length);
+        return from number in Enumerable.Range(0, rows.Length)
+            let row = rows[number]
+            where kind != DatasetKind.ImageDomains || row.Label == side
+            select new InputImage(path, Path.Combine(folder, $"{number}".PadLeft(digits, '0')), (row.Width, row.Height))
+            {
+                ReadPacked = () => DataPack.Read(pack, number, kind == DatasetKind.ImagePairs ? side : 0),
+            };
+    }
 
     private static (int Width, int Height)? ReadSize(string path) =>
         ImageScan.HasContent(path)

@@ -240,7 +240,7 @@ public static class SampleGrid
 
     /// <summary>Draws one row of pixels of an image.</summary>
     /// <param name="planes">The image's values, starting with the first value of this row in the first channel.</param>
-    internal static void PaintRow(
+    private static void PaintRow(
         ReadOnlySpan<float> planes,
         int size,
         int height,
@@ -299,42 +299,6 @@ internal static class SamplePicture
 
         var columns = cells.Count / conditions.Count / colours / size.Pixels;
         return SampleGrid.EncodePng(CollectionsMarshal.AsSpan(cells), conditions.Count, columns, colours, size, names);
-    }
-}
-
-/// <summary>Encodes a single generated image without enlarging it.</summary>
-public static class ImagePng
-{
-    /// <summary>Encodes an image as PNG.</summary>
-    /// <param name="image">[channels, height, width] in [-1, 1]. Values outside are clipped, NaN is black.</param>
-    /// <param name="channels">1 (grey) or 3 (red, green, blue).</param>
-    public static byte[] Encode(ReadOnlySpan<float> image, int channels, int width)
-    {
-        var height = image.Length / channels / width;
-        var info = new SKImageInfo(
-            width,
-            height,
-            channels == 1 ? SKColorType.Gray8 : SKColorType.Rgba8888,
-            SKAlphaType.Opaque
-        );
-        using var bitmap = new SKBitmap(info);
-        using var pixels = bitmap.PeekPixels();
-        var levels = pixels.GetPixelSpan();
-        for (var y = 0; y < height; y++)
-        {
-            SampleGrid.PaintRow(
-                image[(y * width)..],
-                width,
-                height,
-                channels,
-                scale: 1,
-                levels[(y * pixels.RowBytes)..]
-            );
-        }
-
-        using var png = pixels.Encode(SKPngEncoderOptions.Default)
-            ?? throw new InvalidOperationException($"failed to encode an image of {width} x {height} pixels as PNG");
-        return png.ToArray();
     }
 }
 

@@ -74,6 +74,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     /// </summary>
     internal static object? LoadSize(SweepSpec spec) =>
         AllMatch(spec, set => set.Name == ImageFolder)
+        && new FieldValues(spec).Corners.Any(FieldConditions.Resized.Holds)
         && new FieldValues(spec).Corners.Select(trial => ImageSize.Of(trial.Model.ImageSize)).Distinct().ToList()
             is [{ Longer: > 0 and <= 1024 } size]
             ? Enlarge(size, eighths: HasClasses(spec) ? 0 : 1).ToValue()
@@ -112,6 +113,10 @@ internal static class DatasetRules
             CheckUse(space, "dataset.crop", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.direction", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.subfolders", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, "dataset.range", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, "dataset.input_range", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, "dataset.label_map", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, "dataset.input_label_map", set => set.Name == KnownDataset.ImageFolder),
             CheckLoadSize(space),
             CheckBatchSize(space),
         }.OfType<Violation>();

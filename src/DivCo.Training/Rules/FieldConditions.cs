@@ -47,6 +47,24 @@ internal static class FieldConditions
             "belongs to task paired; task unpaired translates in both directions, so both domains have model.channels: remove it",
     };
 
+    public static readonly FieldCondition NoLabelMap = new(
+        "without dataset.label_map",
+        trial => trial.Dataset?.LabelMap is null,
+        "can't be used with dataset.label_map, because labels aren't scaled; remove one of them"
+    );
+
+    public static readonly FieldCondition NoInputLabelMap = new(
+        "with task paired, without dataset.input_label_map",
+        trial => trial.Task == Tasks.Paired && trial.Dataset?.InputLabelMap is null,
+        "belongs to inputs of task paired that aren't label maps; remove it, or use dataset.range"
+    );
+
+    public static readonly FieldCondition Resized = new(
+        "without dataset.crop: random",
+        trial => trial.Dataset?.Crop != "random",
+        "can't be used with dataset.crop: random, which never resizes images; remove it"
+    );
+
     public static readonly FieldCondition ImageEncoder = new(
         "with the contrastive term and built-in networks of tasks paired and unpaired",
         trial => trial.Task is Tasks.Paired or Tasks.Unpaired && HasOurNetworks(trial) && HasContrastiveTerm(trial),

@@ -40,6 +40,13 @@ public abstract record FieldRule
         public override bool Allows(Value value) => ImageSize.Of(value).Longer is > 0 and var side && side <= Max;
     }
 
+    public sealed record List(string Allowed, Func<IList<Value>, bool> AllowsItems) : FieldRule
+    {
+        public override string Allowed { get; } = Allowed;
+
+        public override bool Allows(Value value) => value.ListValue is { } list && AllowsItems(list.Values);
+    }
+
     public sealed record Names(params string[] Members) : FieldRule
     {
         public override string Allowed => Members is [var only] ? only : $"one of {string.Join(", ", Members)}";

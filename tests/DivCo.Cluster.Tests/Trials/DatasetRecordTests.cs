@@ -3,7 +3,6 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 

@@ -7,16 +7,16 @@ public sealed class AugmentationTests
     [Fact]
     public void Windows_lie_within_the_image_equally_often_and_none_means_the_middle()
     {
-        Assert.Equal((15, 15), (Augmentation.None.Left(286, 256), Augmentation.None.Top(286, 256)));
-        Assert.Equal(0, Augmentation.None.Left(32, 32));
-        Assert.Equal(3, new Augmentation(MathF.BitDecrement(1), 0, false).Left(35, 32));
+        Assert.Equal(new(15, 2, 256, 32), Augmentation.None.Window(new(36, 286), new(32, 256)));
+        Assert.Equal(0, Augmentation.None.Window(32, 32).X);
+        Assert.Equal(3, new Augmentation(MathF.BitDecrement(1), 0, false).Window(35, 32).X);
         var stream = new AugmentationStream(7);
         var places = new int[4];
         var flips = 0;
         for (var sample = 0; sample < 20_000; sample++)
         {
             var drawn = stream.Draw(step: 3, sample);
-            places[drawn.Left(35, 32)]++;
+            places[drawn.Window(35, 32).X]++;
             flips += drawn.Flip ? 1 : 0;
             Assert.InRange(drawn.CropY, 0, MathF.BitDecrement(1));
         }

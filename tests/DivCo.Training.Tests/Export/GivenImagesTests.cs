@@ -119,7 +119,12 @@ public sealed class GivenImagesTests : IDisposable
 
         using var translating = Create(config, InputImages.CreatePlaceholder(config));
         var translator = new ImageGenerator(translating, seed: 5);
-        var input = InputImages.Read(_tree.File("sketch.png"), config, isScaled: !translator.TakesAnySize);
+        var input = InputImages.Read(
+            new(_tree.File("sketch.png"), "", null),
+            InputImages.GetFormat(config, ofInputs: true),
+            config,
+            isScaled: !translator.TakesAnySize
+        );
         var latents = generator.RandomLatents(known, 2);
         var expected = generator.Generate(known, 2, latents);
         var found = translator.Generate(known == 0 ? 0 : translator.Conditions - 1, 2, latents, input);

@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
 
@@ -47,7 +48,7 @@ internal sealed class FolderReportText(TrialSpec trial)
     }
 
     /// <param name="purpose">Use of the images, such as "to train on".</param>
-    public IEnumerable<string> Lines(string purpose, FolderReport report)
+    public IEnumerable<string> Lines(string purpose, FolderReport report, Split split = Split.Train)
     {
         var images = CountText.Format(report.Count, IsPaired ? "pair" : "image");
         var folders = report.Folders.Select(folder => $"{folder.Value} in {Place(folder.Key)}").ToList();
@@ -60,8 +61,9 @@ internal sealed class FolderReportText(TrialSpec trial)
             sizes.Add(CountText.Format(others, "other"));
         }
 
-        yield return $"  sizes: {string.Join(", ", sizes)}; {DescribeResizing(report)}";
-        foreach (var line in DescribeChanges(report).Concat(DescribeSkipped(report)))
+        yield return $"  sizes (width x height): {string.Join(", ", sizes)}";
+        var changes = new ImageChanges(DatasetRequest.For(trial, split, dataRoot: null), report).Describe();
+        foreach (var line in changes.Concat(DescribeNames(report)).Concat(DescribeSkipped(report)))
         {
             yield return $"  {line}";
         }
@@ -78,34 +80,8 @@ internal sealed class FolderReportText(TrialSpec trial)
 
     private string Place(string folder) => folder == "." ? trial.Dataset.Path : folder;
 
-    private IEnumerable<string> DescribeChanges(FolderReport report)
+    private static IEnumerable<string> DescribeNames(FolderReport report)
     {
-        if (IsPaired)
-        {
-            yield return trial.Dataset.Direction == "BtoA"
-                ? "the second image of each pair is the input, the first one its target"
-                : "the first image of each pair is the input, the second one its target (dataset.direction: BtoA swaps them)";
-        }
-
-        var isGrey = trial.Model.Channels == 1;
-        var converted = isGrey ? report.Count - report.Grey : report.Grey;
-        if (converted > 0)
-        {
-            var verb = CountText.Verb(converted, "is", "are");
-            var (found, needed) = isGrey ? ("in colour", "grey") : ("grey", "RGB");
-            yield return $"{converted} of them {verb} {found} and {verb} converted to {needed}, because model.channels is {trial.Model.Channels}";
-        }
-
-        if (report.Transparent > 0)
-        {
-            yield return $"{report.Transparent} of them {CountText.Verb(report.Transparent, "has", "have")} transparent pixels, which become white";
-        }
-
-        if (report.Animated > 0)
-        {
-            yield return $"{report.Animated} of them {CountText.Verb(report.Animated, "is", "are")} animated, and only the first frame is used";
-        }
-
         var numbered = report
             .Names.Select((name, number) => (Name: name, Number: $"{number}", Label: SampleGrid.Label(name, number)))
             .Where(part => part.Label == part.Number && part.Name != part.Number)
@@ -115,18 +91,5 @@ internal sealed class FolderReportText(TrialSpec trial)
         {
             yield return $"pictures can't show some class names, so they show numbers instead: {FormatList(numbered)}";
         }
-    }
-
-    private string DescribeResizing(FolderReport report)
-    {
-        var square = ImageSize.Of(trial.Model.ImageSize);
-        if (report.Crop)
-        {
-            return $"the middle square of each is scaled to {square} (dataset.crop: none squeezes the whole image instead)";
-        }
-
-        return report.Squeezed == 0
-            ? $"each is scaled to {square}"
-            : $"each is squeezed into {square} (dataset.crop: center takes the middle square instead)";
     }
 }

@@ -21,6 +21,7 @@ internal static class ImageCheck
         "dataset.path",
         "dataset.load_size",
         "dataset.crop",
+        "dataset.flip",
         "dataset.subfolders",
         "dataset.direction",
         "model.image_size",
@@ -38,12 +39,14 @@ internal static class ImageCheck
     /// <param name="withNamed">
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
+    /// <param name="withPixels">True to read all of a pack that has no source files. Otherwise, training finds its damaged images.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
         SweepSpec spec,
         Terminal terminal,
         CancellationToken cancel,
         string? preview = null,
-        bool withNamed = false
+        bool withNamed = false,
+        bool withPixels = false
     )
     {
         var found = new JsonArray();
@@ -68,7 +71,8 @@ internal static class ImageCheck
             ImageReport? report;
             try
             {
-                report = await Task.Run(() => ImageReport.Create(trial, needsTest, picture), cancel).WaitAsync(cancel);
+                report = await Task.Run(() => ImageReport.Create(trial, needsTest, picture, withPixels), cancel)
+                    .WaitAsync(cancel);
             }
             catch (Exception e) when (Invocation.IsExpected(e))
             {

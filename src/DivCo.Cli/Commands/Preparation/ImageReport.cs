@@ -16,8 +16,9 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
     /// <summary>Reads the images of a trial. Null for a data set with a name, because there is nothing to describe.</summary>
     /// <param name="needsTest">True if test images are required, because the metrics that compare trials need them.</param>
     /// <param name="preview">PNG file to write with the first images, as training sees them. Null for no picture.</param>
+    /// <param name="withPixels">True to check each image of a pack.</param>
     /// <exception cref="DatasetException">The trial can't train on these images.</exception>
-    public static ImageReport? Create(TrialSpec trial, bool needsTest, string? preview)
+    public static ImageReport? Create(TrialSpec trial, bool needsTest, string? preview, bool withPixels)
     {
         var request = CreateRequest(trial, Split.Train);
         if (trial.Dataset.Name != KnownDataset.ImageFolder)
@@ -26,12 +27,20 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
             return null;
         }
 
-        var (images, training) = FolderReport.Open(request);
+        var (images, training) = FolderReport.Open(request, withPixels);
         WritePreview(preview, images, trial);
         CheckBatch(trial, training);
-        var (test, missing) = InspectTestImages(trial, training, needsTest);
+        var (test, missing) = InspectTestImages(trial, training, needsTest, withPixels);
         var text = new FolderReportText(trial);
-        string[] warnings = [.. FolderReportText.FindWarnings(training).Append(images.Warning).OfType<string>()];
+        var changes = new ImageChanges(request, training);
+        string[] warnings =
+        [
+            .. FolderReportText
+                .FindWarnings(training)
+                .Concat(changes.FindWarnings())
+                .Append(images.Warning)
+                .OfType<string>(),
+        ];
         return new ImageReport(
             PlainResult.ToJson(
                 new
@@ -40,14 +49,15 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
                     training,
                     test,
                     missing,
+                    changes = changes.Describe().ToList(),
                     warnings,
                     preview,
                 }
             ),
             [
-                .. text.Lines("to train on", training),
+                .. text.Lines("to train on", training, Split.Train),
                 .. warnings.Select(warning => $"warning: {warning}"),
-                .. test is null ? [] : text.Lines("to compare with", test),
+                .. test is null ? [] : text.Lines("to compare with", test, Split.Test),
                 .. missing is null ? (string[])[] : [missing],
             ]
         );
@@ -60,7 +70,8 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
     private static (FolderReport? Test, string? Missing) InspectTestImages(
         TrialSpec trial,
         FolderReport training,
-        bool isNeeded
+        bool isNeeded,
+        bool withPixels
     )
     {
         if (trial.Evaluation is null)
@@ -75,7 +86,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
 
         try
         {
-            var test = FolderReport.Create(CreateRequest(trial, Split.Test));
+            var test = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels).Report;
             var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
             var leftOut = EvaluationMetrics.FeatureMetrics.Where(metric =>
                 images < EvaluationMetrics.MinTestImages(metric)

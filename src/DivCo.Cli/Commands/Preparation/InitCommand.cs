@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Numerics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
@@ -27,6 +26,12 @@ internal static class InitCommand
         HelpName = "file",
     };
 
+    public static readonly Option<string?> Crop = new Option<string?>("--crop")
+    {
+        Description =
+            "random: train on patches, to translate images at their full size; center or none: scale the middle part, or all (default: by the images' sizes)",
+    }.AcceptOnlyFromAmong("center", "none", "random");
+
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(arguments.GetValue(Folder)!));
@@ -49,7 +54,7 @@ internal static class InitCommand
             );
         }
 
-        var guess = await GuessAsync(folder, cancel);
+        var (guess, choices) = await GuessAsync(folder, arguments.GetValue(Crop), cancel);
         var task = DatasetKinds.TaskOf(guess.Kind);
         var text = FirstSweep.Write(
             name,
@@ -59,7 +64,7 @@ internal static class InitCommand
             guess.HeldBack,
             guess.Subfolders,
             hasGpus: await LocalMachine.HasGpusAsync(terminal, cancel),
-            guess.Packed
+            choices
         );
         var sweep = SweepFile.Parse(file, text);
         if (sweep.Errors is [var error, ..])
@@ -94,11 +99,17 @@ internal static class InitCommand
         return ExitCode.Ok;
     }
 
-    private static async Task<FolderGuess> GuessAsync(string folder, CancellationToken cancel)
+    private static async Task<(FolderGuess Guess, ImageChoices Choices)> GuessAsync(
+        string folder,
+        string? crop,
+        CancellationToken cancel
+    )
     {
         try
         {
-            return await Task.Run(() => FolderGuess.Create(folder), cancel).WaitAsync(cancel);
+            var guess = await Task.Run(() => FolderGuess.Create(folder), cancel).WaitAsync(cancel);
+            var (values, isPack) = await Task.Run(() => guess.Survey(folder), cancel).WaitAsync(cancel);
+            return (guess, ImageChoices.Propose(values, isPack, crop, guess.Kind != DatasetKind.LabelledImages));
         }
         catch (DatasetException e)
         {
@@ -138,7 +149,7 @@ internal static class FirstSweep
     /// <param name="images">Number of training images. The batch can't be larger.</param>
     /// <param name="heldBack">Number of test images.</param>
     /// <param name="hasGpus">True if this machine trains on GPUs, which need a different number of shards.</param>
-    /// <param name="packed">Size and channels of a pack's images. Null for image files.</param>
+    /// <param name="choices">Null to leave these settings at their defaults.</param>
     public static string Write(
         string name,
         string path,
@@ -147,7 +158,7 @@ internal static class FirstSweep
         int heldBack,
         bool subfolders,
         bool hasGpus = false,
-        (int Size, int Channels)? packed = null
+        ImageChoices? choices = null
     )
     {
         // The usual batch size, and the number of images for each sample: 'paired' and 'unpaired' need two.
@@ -165,16 +176,11 @@ internal static class FirstSweep
 
         var trial = new TrialSpec { Task = task, BatchSize = batch };
         var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), hasGpus);
-        var dataset = $"name: image-folder, path: {Quote(path)}{(subfolders ? ", subfolders: true" : "")}";
-        var model = "{image_size: 32, width: 16}   # with a GPU: image_size 64, 128 or 256, width 64";
-        if (packed is var (size, channels))
-        {
-            var largest = Math.Clamp(1 << BitOperations.Log2((uint)size), 32, 256);
-            dataset += $", load_size: {size}";
-            model =
-                $"{{image_size: {largest}, channels: {channels}, width: 16}}   # packs are cropped to image_size, not resized; with a GPU: width 64";
-        }
-
+        var dataset = string.Concat(
+            from line in choices?.Dataset ?? []
+            select $"\n      {line.Field, -30} # {line.Comment}"
+        );
+        var model = string.Join(", ", [.. choices?.Model ?? [], "width: 16"]);
         var evaluation =
             heldBack > 0
                 ? $"\n    # evaluation: {{}}                 # compares checkpoints with {CountText.Format(heldBack, "test image")}"
@@ -190,8 +196,10 @@ internal static class FirstSweep
               # limits: {max_trials: 5}
               trial:
                 task: {{task}}
-                dataset: {{{dataset}}}
-                model: {{model}}
+                dataset:
+                  name: image-folder
+                  path: {{Quote(path)}}{{(subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
+                model: {{{model}}}   # with a GPU: a larger image_size, and width 64
                 optimizer: {lr: 5e-4, average: 0.999}
                 batch_size: {{batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices

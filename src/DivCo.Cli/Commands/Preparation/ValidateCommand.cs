@@ -42,7 +42,8 @@ internal static class ValidateCommand
                 terminal,
                 cancel,
                 preview,
-                withNamed: !SpecInput.NamesOtherMachine(arguments)
+                withNamed: !SpecInput.NamesOtherMachine(arguments),
+                withPixels: true
             )
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;

@@ -9,7 +9,7 @@ using DivCo.Training.Export;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// <c>divco generate</c>: generates images from a checkpoint, and writes them as PNG files and as one combined picture.
+/// <c>divco generate</c>: generates images from a checkpoint, and writes them as files and as one combined picture.
 /// </summary>
 internal static class GenerateCommand
 {
@@ -27,7 +27,7 @@ internal static class GenerateCommand
     public static readonly Option<string[]> Input = new("--input")
     {
         Description =
-            "Image or folder of images to translate, with its subfolders; can be repeated. Only for the tasks paired and unpaired",
+            "Image, pack, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired",
         HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -121,14 +121,15 @@ internal static class GenerateCommand
             );
         }
 
-        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, inference) : null;
+        var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
+        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference) : null;
         var dataset = inputs is null
             ? Data(checkpoint, arguments.GetValue(Part)!)
             : InputImages.CreatePlaceholder(config);
         using var model = checkpoint.CreateModel(dataset, inference.Device);
         var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
         var direction = arguments.GetValue(From) == "B" ? generator.Conditions - 1 : 0;
-        var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image.Path)).ToList()
+        var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image)).ToList()
             ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
         var (count, latents) = ChooseLatents(arguments, generator, config, conditions);
         var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
@@ -148,7 +149,7 @@ internal static class GenerateCommand
                     (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
                     "a batch of images"
                 );
-        if (others.Count > 0)
+        if (others.Count > 0 && (scales || !config.Dataset.HasPatches))
         {
             terminal.WriteRemark(DescribeSizes(others.Count, generator, config, scales));
         }
@@ -193,7 +194,7 @@ internal static class GenerateCommand
         );
     }
 
-    private static InputImages FindInputs(string[] paths, Inference inference)
+    private static InputImages FindInputs(string[] paths, int side, Inference inference)
     {
         if (inference.Checkpoint.Config.Task == "class_conditional")
         {
@@ -203,13 +204,13 @@ internal static class GenerateCommand
             );
         }
 
-        var inputs = InputImages.Find(paths, inference.Runner);
+        var inputs = InputImages.Find(paths, inference.Runner, side);
         return inputs.Images.Count > 0
             ? inputs
             : throw new CommandException(
                 ExitCode.Usage,
                 [
-                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}",
+                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}; for other formats, write a pack with divco.write_pack in Python, and name its file",
                     .. inputs.LeftOut.Take(MaxNamed),
                 ]
             );
@@ -217,13 +218,19 @@ internal static class GenerateCommand
 
     private static string DescribeSizes(int inputs, ImageGenerator generator, TrainingConfig config, bool scales)
     {
-        var (counted, size) = (CountText.Format(inputs, "image"), generator.ImageSize);
+        var counted = CountText.Format(inputs, "image");
+        var size = $"{generator.ImageSize.Width} x {generator.ImageSize.Height}";
         if (!scales)
         {
             return $"translating {counted} at their own size, but the model was trained on {size}; to scale them as in training, use --size model";
         }
 
-        var method = config.Dataset.Crop is false ? "squeezing" : "scaling the middle square of";
+        var method = config.Dataset switch
+        {
+            { HasPatches: true } => "cropping the middle of",
+            { Crop: false } => "squeezing",
+            _ => "scaling the middle part of",
+        };
         return $"{method} {counted} to {size}, as in training{(generator.TakesAnySize ? "" : "; the generator takes no other size")}";
     }
 

@@ -115,8 +115,13 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 Path.Combine(folder, CheckpointFolder.NetworkFile(sha256))
             );
 
-            // Crop images as in training, even if the image folder has changed since.
-            var dataset = config.Dataset with { Crop = manifest.Crop ?? config.Dataset.Crop };
+            // Read and write images as in training, even if the image folder or the pack is gone.
+            var dataset = config.Dataset with
+            {
+                Crop = manifest.Crop ?? config.Dataset.Crop,
+                Format = manifest.Format ?? config.Dataset.Format,
+                InputFormat = manifest.InputFormat ?? config.Dataset.InputFormat,
+            };
             return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset });
         }
         catch (InvalidDataException e)

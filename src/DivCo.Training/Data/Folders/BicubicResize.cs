@@ -3,6 +3,8 @@ using System.Drawing;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Config;
 
 namespace DivCo.Training.Data.Folders;
 
@@ -17,35 +19,66 @@ internal static class BicubicResize
     private const int Half = 1 << (Precision - 1);
     private const double Radius = 2;
 
-    /// <summary>Resizes all channels of <paramref name="image"/> to [channels, size, size].</summary>
+    /// <summary>Resizes all channels of an image that isn't a label map.</summary>
     /// <param name="window">The part of the image to resize. Null for all of it.</param>
-    public static byte[] ToSquare(Pixels image, int size, Rectangle? window = null)
+    public static Pixels Apply(Pixels image, ImageSize size, Rectangle? window = null)
     {
         var part = window ?? new Rectangle(0, 0, image.Width, image.Height);
-        if (part.Width == size && part.Height == size)
+        if (part.Size == new Size(size.Width, size.Height))
         {
-            return image.Window(part.X, part.Y, size, size).Levels[..(image.Channels * size * size)];
+            return image.Window(part);
         }
 
-        var (across, down) = (Kernel(part.Width, size), Kernel(part.Height, size));
-        var narrow = ArrayPool<byte>.Shared.Rent((part.Height * size) + Vector<byte>.Count);
-        var square = new byte[image.Channels * size * size];
+        var (across, down) = (Kernel(part.Width, size.Width), Kernel(part.Height, size.Height));
+        if (image.Format.Type != PixelFormat.Bytes)
+        {
+            // Wider types aren't rounded between the two passes.
+            var (numbers, width) = (image.Window(part).ToNumbers(), size.Width);
+            var rows = Pixels
+                .Create(new(part.Height, width), new(image.Channels, PixelFormat.Floats), i =>
+                    Blend(numbers.AsSpan(i / width * part.Width), stride: 1, across[i % width])
+                )
+                .ToNumbers();
+            return Pixels.Create(size, image.Format, i =>
+                Blend(
+                    rows.AsSpan((i / size.Pixels * part.Height * width) + (i % width)),
+                    width,
+                    down[i / width % size.Height]
+                )
+            );
+        }
+
+        var narrow = ArrayPool<byte>.Shared.Rent((part.Height * size.Width) + Vector<byte>.Count);
+        var resized = new byte[image.Channels * size.Pixels];
         for (var channel = 0; channel < image.Channels; channel++)
         {
             var corner = image.Levels.AsSpan((((channel * image.Height) + part.Y) * image.Width) + part.X);
             ResizeRows(corner, image.Width, part.Size, across, narrow);
-            for (var y = 0; y < size; y++)
+            for (var y = 0; y < size.Height; y++)
             {
                 BlendRows(
-                    narrow.AsSpan(down[y].First * size),
+                    narrow.AsSpan(down[y].First * size.Width),
                     down[y].Weights,
-                    square.AsSpan(((channel * size) + y) * size, size)
+                    resized.AsSpan(((channel * size.Height) + y) * size.Width, size.Width)
                 );
             }
         }
 
         ArrayPool<byte>.Shared.Return(narrow);
-        return square;
+        return new Pixels(size.Width, size.Height, image.Format, resized);
+    }
+
+    /// <summary>Divides by the sum of the rounded weights, so that a flat image stays flat at any precision.</summary>
+    private static double Blend(ReadOnlySpan<float> numbers, int stride, (int First, int[] Weights) taps)
+    {
+        var (sum, total) = (0.0, 0L);
+        for (var j = 0; j < taps.Weights.Length; j++)
+        {
+            sum += (double)numbers[(taps.First + j) * stride] * taps.Weights[j];
+            total += taps.Weights[j];
+        }
+
+        return sum / total;
     }
 
     /// <summary>Resizes several rows at a time, each in one lane of the vectors.</summary>

@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data.Folders;
@@ -13,9 +14,6 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 {
     private const int MostFiles = 50;
 
-    /// <summary>Size and channels of a pack's images, which training can't convert. Null for image files.</summary>
-    public (int Size, int Channels)? Packed { get; init; }
-
     /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
     /// <param name="path">Absolute path of the folder or the pack.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
@@ -27,7 +25,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         }
 
         var root = new FolderTree(Path.TrimEndingDirectorySeparator(path));
-        var request = new DatasetRequest(ImageFolder.DatasetName, Split.Train, 32, 3, DataRoot: null) { Path = path };
+        var request = CreateRequest(path);
         var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
         return Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains))
             ?? domains
@@ -39,6 +37,26 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             // No kind of data fits. Most folders are meant to hold classes, so throw the error that says why the folder can't be read as classes.
             ?? Create(root, request with { Kind = DatasetKind.LabelledImages });
     }
+
+    /// <summary>
+    /// Measures the values of the training images, for each image of a sample. If the result decides on a range or on labels, it comes from all images.
+    /// </summary>
+    /// <inheritdoc cref="Create(string)"/>
+    public (IReadOnlyList<ValueSurvey> Values, bool IsPack) Survey(string path)
+    {
+        var source = ImageFolder.Find(CreateRequest(path) with { Kind = Kind, Subfolders = Subfolders });
+        var some = Measure(isComplete: false);
+        var areUnusual = some.Any(values => values.Type != PixelFormat.Bytes || values.Labels is not null);
+        return (areUnusual ? Measure(isComplete: true) : some, source is DataPack);
+
+        ValueSurvey[] Measure(bool isComplete) =>
+            source is DataPack pack
+                ? pack.Survey(pack.Description.Parts, isComplete)
+                : ((FolderSource)source).Survey(isComplete);
+    }
+
+    private static DatasetRequest CreateRequest(string path) =>
+        new(ImageFolder.DatasetName, Split.Train, 32, 3, DataRoot: null) { Path = path };
 
     private static FolderGuess? Read(FolderTree root, DatasetRequest request, Func<FolderLayout, bool> isMeant)
     {

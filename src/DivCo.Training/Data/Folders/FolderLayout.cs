@@ -62,7 +62,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         if (training.Count == 0)
         {
             throw Refusal(
-                $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class."
+                $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class, {FileKinds.OrPack}."
             );
         }
 
@@ -217,7 +217,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         throw Refusal(
             folder.Folders.FirstOrDefault(HoldsImages) is { } deeper
                 ? $"{folder.Path} has no images itself, but its subfolder {deeper.Name} has; set dataset.subfolders: true to include subfolders, or use {folder.Path} as the data set's folder."
-                : $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it."
+                : $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it, {FileKinds.OrPack}."
         );
     }
 

@@ -23,6 +23,7 @@ internal sealed class FolderSource : CachedSource
 
     private UInt128[]? _stamps;
     private string? _fingerprint;
+    private long? _bytes;
 
     /// <exception cref="DatasetException">The folder doesn't fit the task or the settings.</exception>
     public FolderSource(FolderTree root, DatasetRequest request)
@@ -31,37 +32,17 @@ internal sealed class FolderSource : CachedSource
         (_root, _layout) = (root, FolderLayout.Read(root, request));
         _training = request.Split == Split.Train ? _layout : FindLayout(Split.Train) ?? _layout;
         _files = [.. _layout.Files];
-        var (kind, loadSize) = (
-            request.Kind ?? DatasetKind.LabelledImages,
-            (request.LoadSize ?? request.ImageSize).Height
-        );
-        var problem = request switch
+        if (_files.Length > ImageLimits.MaxImages)
         {
-            { Channels: not (1 or 3) } => $"model.channels is {request.Channels}; allowed: 1, 3.",
-            _ when request.InputChannels != request.Channels
-                    || (request.LoadSize ?? request.ImageSize) != loadSize
-                    || request.ImageSize.Height != request.ImageSize.Width =>
-                "folders can only be read as squares, with the same channels in both images of a pair.",
-            _ when loadSize < request.ImageSize.Height =>
-                $"dataset.load_size is {loadSize}, but images can't be smaller than model.image_size ({request.ImageSize.Setting}); set it to at least {request.ImageSize.Setting}.",
-            _ when _files.Length > ImageLimits.MaxImages =>
-                $"dataset.path: {root.Path} has {_files.Length} images; use at most {ImageLimits.MaxImages}.",
-            _ => null,
-        };
-        if (problem is not null)
-        {
-            throw new DatasetException(problem);
+            throw new DatasetException(
+                $"dataset.path: {root.Path} has {_files.Length} images; use at most {ImageLimits.MaxImages}."
+            );
         }
 
-        // Resize test images straight to the model's size. Cropping them as in training would cut off their borders.
-        loadSize = request.Split == Split.Test ? request.ImageSize.Height : loadSize;
+        var kind = request.Kind ?? DatasetKind.LabelledImages;
         var isPairs = kind == DatasetKind.ImagePairs;
-        _form = new ImageForm(isPairs && _files[0].Target is null ? 2 : 1, request.Channels, loadSize, Crop: false);
-        Description = PackDescription.For(
-            kind,
-            isPairs ? [] : [.. _training.Parts.Select(part => part.Name)],
-            request.Channels
-        );
+        _form = ImageForm.For(request, crop: false) with { IsSideBySide = isPairs && _files[0].Target is null };
+        Description = new(kind, isPairs ? [] : [.. _training.Parts.Select(part => part.Name)], _form.Formats);
     }
 
     public override PackDescription Description { get; }
@@ -70,7 +51,7 @@ internal sealed class FolderSource : CachedSource
         _fingerprint ??= Hash(Stamps) + (_training == _layout ? "" : Hash(Stamp([.. _training.Files])));
 
     public override string Title =>
-        $"{_root.Path}, {Request.Split.ToString().ToLowerInvariant()}, {DatasetKinds.TaskOf(Description.Kind)}, {_form.Channels} x {_form.LoadSize} x {_form.LoadSize}"
+        $"{_root.Path}, {Request.Split.ToString().ToLowerInvariant()}, {DatasetKinds.TaskOf(Description.Kind)}, {_form}"
         + Request.Crop switch
         {
             true => ", crop: center",
@@ -79,9 +60,12 @@ internal sealed class FolderSource : CachedSource
         }
         + (Request.Subfolders ? ", with subfolders" : "");
 
-    public override long Bytes => (long)_files.Length * SampleBytes;
-
-    private int SampleBytes => (int)Description.BytesOf(_form.LoadSize, _form.LoadSize);
+    public override long Bytes =>
+        _bytes ??= _form.Size is { } size
+            ? _files.Length * Description.BytesOf(size)
+            : ImageScan
+                .InParallel("checking sizes", _files.Length, perCore: 64, number => ReadHeader(_files[number].Path))
+                .Sum(own => Description.BytesOf(SizeOfPart(own)));
 
     private UInt128[] Stamps => _stamps ??= Stamp(_files);
 
@@ -95,6 +79,17 @@ internal sealed class FolderSource : CachedSource
             LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
         };
     }
+
+    /// <summary>Measures the values that some of the files have, for each image of a sample.</summary>
+    /// <inheritdoc cref="ValueSurvey.Create"/>
+    public ValueSurvey[] Survey(bool isComplete = false) =>
+        ValueSurvey.Create(_form.Formats, _files.Length, isComplete, (number, part) =>
+        {
+            var path = part == 0 ? _files[number].Path : _files[number].Target ?? _files[number].Path;
+            var image = ImageDecoder.DecodeExactly(ImageScan.ReadBytes(path), keepsAlpha: true, keepsIndices: true);
+            var width = SizeOfPart(image.Size).Width;
+            return image.Window(new(part * (image.Width - width), 0, width, image.Height));
+        });
 
     public override Func<int, byte[]> Reopen(SourceFacts facts, PackIndex index)
     {
@@ -130,9 +125,8 @@ internal sealed class FolderSource : CachedSource
         ];
 
         var (images, skipped) = (new List<ScannedImage>(_files.Length), new List<SkippedFile>());
-        foreach (
-            var (number, result) in ImageScan.InParallel("reading images", _files.Length, perCore: 16, Read).Index()
-        )
+        var perCore = form.Size is null ? 2 : 16; // images of their original size may be large
+        foreach (var (number, result) in ImageScan.InParallel("reading images", _files.Length, perCore, Read).Index())
         {
             if (result.Fault is { } fault)
             {
@@ -145,8 +139,8 @@ internal sealed class FolderSource : CachedSource
             journal.Append(images[^1]);
         }
 
-        ReadingScope.Report("");
         var facts = Summarise(images, skipped, form, labels);
+        ReadingScope.Report("");
 
         // Fail before the previous pack is replaced. The files may be on a disk that is gone, and that pack may be their only copy.
         if (
@@ -167,7 +161,9 @@ internal sealed class FolderSource : CachedSource
             ?? ImageScan.Read(_files[number], form, (sha256, target) => Recover(journal.Find(sha256, target)));
 
         ScanResult? Recover(ScannedImage? known) =>
-            known is { } image && image.Crop == form.Crop && writer.Recover(image.Row, SampleBytes) is { } levels
+            known is { } image
+            && image.Crop == form.Crop
+            && writer.Recover(image.Row, (int)Description.BytesOf(image.Row.Size)) is { } levels
                 ? new ScanResult(image, levels)
                 : null;
     }
@@ -188,6 +184,11 @@ internal sealed class FolderSource : CachedSource
         var text = string.Concat(file.Paths.Select(path => $"{path}\0{FileVersion.Of(path)}\n"));
         return XxHash128.HashToUInt128(MemoryMarshal.AsBytes(text.AsSpan()));
     }
+
+    private static ImageSize ReadHeader(string? path) =>
+        path is not null && ImageScan.HasContent(path) && ImageDecoder.SizeOf(path) is var (width, height)
+            ? new ImageSize(height, width)
+            : default;
 
     private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
 
@@ -222,7 +223,7 @@ internal sealed class FolderSource : CachedSource
     private bool DifferInSize(ScanJournal journal)
     {
         ImageFile[] files = [.. _training.Files];
-        HashSet<ImageExtent> inputs = [default], // the size of files that aren't images
+        HashSet<ImageSize> inputs = [default], // the size of files that aren't images
             targets = [default];
         foreach (var (input, target) in ImageScan.InParallel("checking sizes", files.Length, perCore: 64, Measure))
         {
@@ -236,16 +237,15 @@ internal sealed class FolderSource : CachedSource
 
         return false;
 
-        (ImageExtent, ImageExtent) Measure(int number) =>
+        (ImageSize, ImageSize) Measure(int number) =>
             _training == _layout && journal.Find(Stamps[number]) is { } known
                 ? (known.Size, known.TargetSize)
                 : (ReadHeader(files[number].Path), ReadHeader(files[number].Target));
-
-        static ImageExtent ReadHeader(string? path) =>
-            path is not null && ImageScan.HasContent(path) && ImageDecoder.SizeOf(path) is var (width, height)
-                ? new ImageExtent(width, height)
-                : default;
     }
+
+    /// <summary>Returns the size of one image in a file of this size.</summary>
+    private ImageSize SizeOfPart(ImageSize file) =>
+        _form.IsSideBySide ? file with { Width = (file.Width + 1) / 2 } : file;
 
     private SourceFacts Summarise(
         List<ScannedImage> images,
@@ -255,18 +255,14 @@ internal sealed class FolderSource : CachedSource
     )
     {
         var counts = images.CountBy(image => image.Row.Label).ToDictionary();
-        var sizes = images
-            .CountBy(image => image.Size)
-            .OrderByDescending(size => size.Value)
-            .ThenBy(size => (size.Key.Width, size.Key.Height));
         var report = new FolderReport(
             [
                 .. _layout.Parts.Select(part =>
                     KeyValuePair.Create(part.Place, counts.GetValueOrDefault(labels.GetValueOrDefault(part.Name)))
                 ),
             ],
-            [.. sizes.Select(size => KeyValuePair.Create($"{size.Key.Width} x {size.Key.Height}", size.Value))],
-            images.Count(image => image.IsGrey),
+            FolderReport.CountSizes(images.Select(image => image.Size)),
+            images.Count(image => image.IsConverted),
             form.Crop,
             [.. skipped.Select(file => $"{file}")]
         )
@@ -274,14 +270,18 @@ internal sealed class FolderSource : CachedSource
             Names = [.. _layout.Parts.Select(part => part.Name)],
             Transparent = images.Count(image => image.IsTransparent),
             Animated = images.Count(image => image.IsAnimated),
-            Squeezed = form.Crop ? 0 : images.Count(image => image.IsSqueezed(form.Parts)),
-            Narrow = form.Parts == 1 ? 0 : images.Count(image => image.Size.Width <= image.Size.Height),
+            Squeezed = images.Count(image =>
+                form.IsSqueezed(SizeOfPart(image.Size)) || form.IsSqueezed(image.TargetSize)
+            ),
+            Unseen = images.Select(image => form.MeasureUnseen(SizeOfPart(image.Size))).DefaultIfEmpty().Average(),
+            Narrow = form.IsSideBySide ? images.Count(image => image.Size.Width <= image.Size.Height) : 0,
+            Values = Request.Split == Split.Train ? Survey() : [],
         };
 
         var usable = FindUsable(skipped);
         var kind = Description.Kind switch
         {
-            DatasetKind.ImagePairs => form.Parts == 2 ? "pairs" : "pairs of files",
+            DatasetKind.ImagePairs => form.IsSideBySide ? "pairs" : "pairs of files",
             DatasetKind.ImageDomains => "domains",
             _ => "classes",
         };

@@ -79,6 +79,10 @@ internal sealed class FolderTree(string path)
 /// <summary>Classification of files and folders by name: images, other formats and system files.</summary>
 internal static class FileKinds
 {
+    /// <summary>The end of the advice for formats that divco can't read.</summary>
+    public const string OrPack =
+        "or write a pack with divco.write_pack in Python, which takes TIFF, NumPy, DICOM and any other arrays (docs/images.md)";
+
     private static readonly string[] _images = [".png", ".jpg", ".jpeg", ".webp"];
     private static readonly string[] _foreign = [".gif", ".bmp", ".tif", ".tiff", ".heic", ".heif", ".avif"];
     private static readonly string[] _systemFiles = ["thumbs.db", "ehthumbs.db", "desktop.ini", "icon\r"];

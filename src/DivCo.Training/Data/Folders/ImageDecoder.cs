@@ -1,8 +1,9 @@
 using System.Buffers;
-using System.Drawing;
 using System.Numerics;
 using System.Runtime.InteropServices;
 using System.Text;
+using DivCo.Training.Config;
+using Sdcb.SimdCodecs.Png;
 using SkiaSharp;
 
 namespace DivCo.Training.Data.Folders;
@@ -14,32 +15,78 @@ namespace DivCo.Training.Data.Folders;
 /// </summary>
 internal static class ImageDecoder
 {
-    /// <param name="pool">Provides the array of levels, which may then be longer than the image. Null for a new array.</param>
+    private const int PngDepth = 24, // positions in the header
+        PngColourType = 25,
+        Palette = 3;
+
+    /// <summary>Decodes a file with the precision and the channels that a format needs. The result still has to be converted to it.</summary>
+    /// <inheritdoc cref="Decode(byte[], ArrayPool{byte})"/>
+    public static Pixels Decode(byte[] file, PixelFormat format, ArrayPool<byte>? pool = null) =>
+        format.IsPhoto
+            ? Decode(file, pool)
+            : DecodeExactly(file, format.Channels is 2 or 4, format is { Labels: not null, HasColours: false });
+
+    /// <summary>Decodes a file with all its bits. Skia can't do that for PNG, so another library does.</summary>
+    /// <param name="keepsAlpha">True to return the transparency of a PNG as its last channel.</param>
+    /// <param name="keepsIndices">True to return the indices of a PNG with a palette, instead of their colours.</param>
+    /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
+    public static Pixels DecodeExactly(byte[] file, bool keepsAlpha, bool keepsIndices)
+    {
+        using var codec = Open(file);
+        if (
+            codec.EncodedFormat != SKEncodedImageFormat.Png
+            || (file[PngDepth], file[PngColourType]) switch
+            {
+                (_, Palette) => !keepsIndices,
+                (16, _) => false,
+                (_, var type) => !keepsAlpha || type is not (4 or 6),
+            }
+        )
+        {
+            return Decode(file);
+        }
+
+        var png = PngReader.TryDecode(file, out var read)
+            ? read
+            : throw new InvalidDataException("is damaged or cut off");
+        var (samples, stored, plane, isWide) = (
+            png.Pixels,
+            png.SamplesPerPixel,
+            png.Width * png.Height,
+            png.BitDepth == 16
+        );
+        var blends = stored is 2 or 4 && !keepsAlpha;
+        var format = new PixelFormat(blends ? stored - 1 : stored, isWide ? PixelFormat.Words : PixelFormat.Bytes);
+        var white = format.Limits.High;
+        var image = Pixels.Create(new(png.Height, png.Width), format, i =>
+            white - ((white - Sample(i % plane, i / plane)) * (blends ? Sample(i % plane, stored - 1) / white : 1))
+        );
+        return image with
+        {
+            IsIndexed = png.ColorType == Palette,
+            OnWhite = blends && Enumerable.Range(0, plane).Any(pixel => Sample(pixel, stored - 1) < white),
+        };
+
+        int Sample(int pixel, int channel)
+        {
+            var at = (pixel * stored) + channel;
+            return isWide ? (samples[2 * at] << 8) | samples[(2 * at) + 1] : samples[at];
+        }
+    }
+
+    /// <summary>Decodes a file as a photo: grey or in colour, with the upper 8 bits of each value.</summary>
+    /// <param name="pool">Provides the array of a photo's levels. Null for a new array.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
     public static Pixels Decode(byte[] file, ArrayPool<byte>? pool = null)
     {
-        using var data = SKData.CreateCopy(file);
-        using var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
+        using var codec = Open(file);
+        var (width, height) = (codec.Info.Width, codec.Info.Height);
         var channels = codec.EncodedFormat switch
         {
-            SKEncodedImageFormat.Png => PngChannels(file),
-            SKEncodedImageFormat.Jpeg => codec.Info.ColorType == SKColorType.Gray8 ? 1 : 3,
-            SKEncodedImageFormat.Webp => 3,
-            var other => throw new InvalidDataException($"is {other}, not PNG, JPEG or WebP"),
+            SKEncodedImageFormat.Png when file[PngColourType] is 0 or 4 => 1, // Skia reports some grey images as colour
+            SKEncodedImageFormat.Jpeg when codec.Info.ColorType == SKColorType.Gray8 => 1,
+            _ => 3,
         };
-        var (width, height) = (codec.Info.Width, codec.Info.Height);
-        if (
-            width < 1
-            || height < 1
-            || Math.Max(width, height) > ImageLimits.MaxSide
-            || (long)width * height > ImageLimits.MaxPixels
-        )
-        {
-            throw new InvalidDataException(
-                $"has {width} x {height} pixels; at most {ImageLimits.MaxSide} per side and {ImageLimits.MaxPixels} in total are allowed"
-            );
-        }
-
         using var bitmap = new SKBitmap(new SKImageInfo(width, height, SKColorType.Rgba8888, SKAlphaType.Unpremul));
         var result = codec.GetPixels(bitmap.Info, bitmap.GetPixels());
         return result == SKCodecResult.Success
@@ -64,6 +111,28 @@ internal static class ImageDecoder
             : (codec.Info.Width, codec.Info.Height);
     }
 
+    /// <summary>Reads the header of a file, and checks its format and size.</summary>
+    private static SKCodec Open(byte[] file)
+    {
+        using var data = SKData.CreateCopy(file);
+        var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
+        var (format, width, height) = (codec.EncodedFormat, codec.Info.Width, codec.Info.Height);
+        var isKnown = format is SKEncodedImageFormat.Png or SKEncodedImageFormat.Jpeg or SKEncodedImageFormat.Webp;
+        var fits =
+            Math.Max(width, height) <= ImageLimits.MaxSide && (long)width * height is > 0 and <= ImageLimits.MaxPixels;
+        if (isKnown && fits)
+        {
+            return codec;
+        }
+
+        codec.Dispose();
+        throw new InvalidDataException(
+            isKnown
+                ? $"has {width} x {height} pixels; at most {ImageLimits.MaxSide} per side and {ImageLimits.MaxPixels} in total are allowed"
+                : $"is {format}, not PNG, JPEG or WebP"
+        );
+    }
+
     /// <summary>Describes a file that is named like an image but isn't one.</summary>
     private static string DescribeUnsupported(byte[] file)
     {
@@ -75,7 +144,8 @@ internal static class ImageDecoder
             _ when start.Contains("/annex/objects/", StringComparison.Ordinal) =>
                 "is a git-annex pointer, not the image itself: run 'git annex get' in its repository",
             _ when start.StartsWith('<') => "is a web page or another text, not an image: download it again",
-            _ when FormatOf(file) is { } format => $"is {format}, despite its name; convert it to JPEG or PNG",
+            _ when FormatOf(file) is { } format =>
+                $"is {format}, despite its name; convert it to JPEG or PNG, {FileKinds.OrPack}",
             _ => "is not an image",
         };
     }
@@ -94,9 +164,6 @@ internal static class ImageDecoder
             _ when file.StartsWith("PK"u8) => "a ZIP archive",
             _ => null,
         };
-
-    /// <summary>Returns the number of channels from the colour type in the PNG header, because the decoder returns grey images in colour too.</summary>
-    private static int PngChannels(byte[] file) => file.Length > 25 && file[25] is 0 or 4 ? 1 : 3;
 
     private static bool IsRotated(SKEncodedOrigin origin) => origin >= SKEncodedOrigin.LeftTop;
 
@@ -125,7 +192,8 @@ internal static class ImageDecoder
             CopyChannel(pixels, 8 * channel, levels.AsSpan(channel * pixels.Length, pixels.Length));
         }
 
-        return new Pixels(width, height, channels, levels) { OnWhite = onWhite };
+        var used = new ArraySegment<byte>(levels, 0, channels * pixels.Length);
+        return new Pixels(width, height, new PixelFormat(channels, PixelFormat.Bytes), used) { OnWhite = onWhite };
     }
 
     private static void CopyChannel(ReadOnlySpan<uint> pixels, int shift, Span<byte> plane)
@@ -197,35 +265,6 @@ internal static class ImageDecoder
             );
 }
 
-/// <summary>Settings that turn the files of a folder into images for a model.</summary>
-/// <param name="Parts">Number of images side by side in one file: 2 for a pair in one file, otherwise 1.</param>
-/// <param name="Crop">True to use the centre square of each image. False to resize the whole image to a square, which can distort it.</param>
-internal sealed record ImageForm(int Parts, int Channels, int LoadSize, bool Crop)
-{
-    /// <summary>Returns the resized image: [parts, channels, load size, load size].</summary>
-    /// <exception cref="InvalidDataException">The width isn't divisible by the number of parts.</exception>
-    public byte[] Resize(Pixels image)
-    {
-        var (width, rest) = Math.DivRem(image.Width, Parts);
-        if (rest != 0)
-        {
-            throw new InvalidDataException(
-                $"is not a pair A|B: {image.Width} x {image.Height} can't be split into two images of the same width"
-            );
-        }
-
-        image = image.WithChannels(Channels);
-        return Parts == 1 ? Square(0) : [.. Square(0), .. Square(width)];
-
-        byte[] Square(int left)
-        {
-            var side = Math.Min(width, image.Height);
-            var middle = new Rectangle(left + ((width - side) / 2), (image.Height - side) / 2, side, side);
-            return BicubicResize.ToSquare(image, LoadSize, Crop ? middle : new Rectangle(left, 0, width, image.Height));
-        }
-    }
-}
-
 /// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
 internal static class ImageLimits
 {
@@ -235,6 +274,7 @@ internal static class ImageLimits
     public const int MaxFileBytes = 64 << 20;
     public const int MaxSide = 16_384;
     public const int MaxPixels = 64 << 20;
+    public const int MaxSampleBytes = 1 << 30;
 
     /// <summary>
     /// Unusable files are skipped if they are at most one in this many files. If there are more, the user has probably chosen the wrong folder, and

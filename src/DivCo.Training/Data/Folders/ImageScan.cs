@@ -3,6 +3,7 @@ using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data.Folders;
@@ -48,18 +49,35 @@ internal static class ImageScan
                 return known;
             }
 
-            var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes);
+            var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes, form.Formats[1]);
+            var second = target is null ? null : form.Prepare(target, part: 1);
             failing = file.Path;
-            var input = ImageDecoder.Decode(bytes, ArrayPool<byte>.Shared);
-            var levels = target is null ? form.Resize(input) : [.. form.Resize(input), .. form.Resize(target)];
-            ArrayPool<byte>.Shared.Return(input.Levels);
-            var image = new ScannedImage(sha256, targetSha256, PackRow.For(levels, form.LoadSize), form.Crop)
+            var input = ImageDecoder.Decode(bytes, form.Formats[0], ArrayPool<byte>.Shared);
+            var first = form.Prepare(input, part: 0);
+            if (form.IsSideBySide)
             {
-                Size = new(input.Width, input.Height),
-                TargetSize = new(target?.Width ?? 0, target?.Height ?? 0),
-                IsGrey = input.Channels == 1 && target?.Channels is null or 1,
+                var areAlike = form.Formats.All(format => format.IsPhoto);
+                second = form.Prepare(areAlike ? input : ImageDecoder.Decode(bytes, form.Formats[1]), part: 1);
+            }
+
+            byte[] levels =
+                second is null || second.Size == first.Size
+                    ? [.. first.Levels.AsSpan(), .. (second?.Levels ?? ArraySegment<byte>.Empty).AsSpan()]
+                    : throw new InvalidDataException(
+                        $"has {first.Width} x {first.Height} pixels, but its partner has {second.Width} x {second.Height}; dataset.crop: random needs equal sizes"
+                    );
+            if (form.Formats[0].IsPhoto)
+            {
+                ArrayPool<byte>.Shared.Return(input.Levels.Array!);
+            }
+
+            var image = new ScannedImage(sha256, targetSha256, PackRow.For(levels, first.Size), form.Crop)
+            {
+                Size = input.Size,
+                TargetSize = target?.Size ?? default,
                 IsTransparent = input.OnWhite || target?.OnWhite == true,
                 IsAnimated = input.IsAnimated || target?.IsAnimated == true,
+                IsConverted = IsConverted(input, form.Formats[0]) || IsConverted(target ?? input, form.Formats[^1]),
             };
             return new ScanResult(image, levels);
         }
@@ -74,7 +92,7 @@ internal static class ImageScan
     {
         if (FileKinds.IsUnsupportedFormat(path))
         {
-            throw new InvalidDataException("is not PNG, JPEG or WebP");
+            throw new InvalidDataException($"is not PNG, JPEG or WebP; convert it, {FileKinds.OrPack}");
         }
 
         if (!HasContent(path))
@@ -92,6 +110,9 @@ internal static class ImageScan
         file.ReadExactly(bytes);
         return bytes;
     }
+
+    private static bool IsConverted(Pixels image, PixelFormat format) =>
+        format.Labels is null && image.Channels != format.Channels;
 
     private static string ExplainEmpty(string path)
     {
@@ -117,7 +138,7 @@ internal static class ImageScan
     public static bool HasContent(string path) => FileVersion.Of(path) is { IsFile: true, Length: > 0 };
 }
 
-/// <param name="Levels">The resized sample: [images, channels, load size, load size].</param>
+/// <param name="Levels">The sample as its pack stores it.</param>
 /// <param name="Fault">The file that can't be used, with its whole path. Null if the sample can be used.</param>
 internal sealed record ScanResult(ScannedImage Image, byte[] Levels, SkippedFile? Fault = null);
 
@@ -128,34 +149,30 @@ internal sealed record SkippedFile(int Number, string Name, string Fault)
     public override string ToString() => $"{Name} {Fault}";
 }
 
-/// <summary>Width and height of an image, after it was turned upright. Both are 0 if there is no image.</summary>
-internal readonly record struct ImageExtent(int Width, int Height);
-
 /// <summary>The facts about one file, or the two files of a pair. The journal stores its bytes, so it must have no references.</summary>
 /// <param name="Sha256">SHA-256 of the file.</param>
 /// <param name="TargetSha256">SHA-256 of a pair's second file. All zeros if there is none.</param>
 /// <param name="Row">The row of the resized sample in its pack.</param>
-/// <param name="Crop">True if the sample was made from the centre square.</param>
+/// <param name="Crop">True if the sample was made from the centre of the image.</param>
 internal readonly record struct ScannedImage(Digest Sha256, Digest TargetSha256, PackRow Row, bool Crop)
 {
     /// <summary>Hash of the paths and versions of the files, from before they were read.</summary>
     public UInt128 Stamp { get; init; }
 
-    public ImageExtent Size { get; init; }
+    /// <summary>Size of the file's image, after it was turned upright.</summary>
+    public ImageSize Size { get; init; }
 
-    /// <summary>Size of a pair's second file.</summary>
-    public ImageExtent TargetSize { get; init; }
+    /// <summary>Size of a pair's second file. 0 x 0 if there is none.</summary>
+    public ImageSize TargetSize { get; init; }
 
-    public bool IsGrey { get; init; }
+    /// <summary>True if an image was converted between grey and colour.</summary>
+    public bool IsConverted { get; init; }
 
     /// <summary>True if the image has transparent pixels, which became white.</summary>
     public bool IsTransparent { get; init; }
 
     /// <summary>True if the file has several frames, of which only the first is used.</summary>
     public bool IsAnimated { get; init; }
-
-    /// <summary>Returns true if resizing the image to a square changes its proportions. A file with both images of a pair becomes two squares.</summary>
-    public bool IsSqueezed(int parts) => Size.Width != parts * Size.Height || TargetSize.Width != TargetSize.Height;
 }
 
 /// <summary>

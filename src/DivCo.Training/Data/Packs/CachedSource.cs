@@ -19,7 +19,7 @@ internal interface IImageSource
 internal abstract class CachedSource(DatasetRequest request) : IImageSource
 {
     /// <summary>Raise this if the same files give other pixels, or if the entry or the journal changes its layout.</summary>
-    private const int Version = 1;
+    private const int Version = 2;
 
     private const int WouldBlock = 11; // errno
     private static readonly TimeSpan _patience = TimeSpan.FromMinutes(10);

@@ -15,6 +15,9 @@ internal sealed class DataPack : IImageSource
     private readonly DatasetRequest _request;
     private readonly Pack _pack;
 
+    /// <summary>The training images, which decide the cropping of test images too.</summary>
+    private readonly PackIndex _training;
+
     /// <param name="root">A pack with training images, or a folder with train.pack and perhaps test.pack.</param>
     /// <exception cref="DatasetException">The pack is missing, damaged or not supported.</exception>
     public DataPack(string root, DatasetRequest request)
@@ -32,9 +35,14 @@ internal sealed class DataPack : IImageSource
         }
 
         (_root, _request, _pack) = (root, request, Map(isFolder ? path : root));
-        if (isTest && !Map(Path.Combine(root, Train)).Index.Description.Names.SequenceEqual(Description.Names))
+        _training = isTest ? Map(Path.Combine(root, Train)).Index : _pack.Index;
+        var (names, parts) = (_training.Description.Names, _training.Description.Parts);
+        if (!names.SequenceEqual(Description.Names) || !parts.SequenceEqual(Description.Parts))
         {
-            throw Refusal(path, $"has other names than {Train}; give both the same names in the same order");
+            throw Refusal(
+                path,
+                $"differs from {Train} in its names or formats; give both the same names in the same order, and {string.Join(" and ", parts)}"
+            );
         }
     }
 
@@ -52,11 +60,34 @@ internal sealed class DataPack : IImageSource
         var inFirst = rows.Count(row => row.Label == 0);
         var images =
             description.Kind == DatasetKind.ImageDomains ? Math.Min(inFirst, rows.Length - inFirst) : rows.Length;
-        return new(description.Kind, Subfolders: false, images, CountTest(root))
-        {
-            Packed = rows is [var first, ..] ? (first.Width, description.Parts[0].Channels) : null,
-        };
+        return new(description.Kind, Subfolders: false, images, CountTest(root));
     }
+
+    /// <summary>Returns one image of a sample, as it's stored.</summary>
+    /// <exception cref="InvalidDataException">The sample is damaged.</exception>
+    public static Pixels Read(Pack pack, int number, int part)
+    {
+        var (row, description) = (pack.Index.Rows[number], pack.Index.Description);
+        var sample = new byte[description.BytesOf(row.Size)];
+        return
+            pack.TryRead(row, sample)
+            && PackedImages.Slice(sample, row.Size, description.Parts, part) is var image
+            && image.IsValid()
+            ? image
+            : throw new InvalidDataException($"is damaged in sample {number}");
+    }
+
+    /// <exception cref="DatasetException">The pack is missing, damaged or not supported.</exception>
+    public static Pack Map(string path, string field = "dataset.path")
+    {
+        Pack? pack = null;
+        var fault = ImageScan.HasContent(path) ? CacheFolder.Try(() => pack = new Pack(path)) : "is empty";
+        return pack ?? throw new DatasetException($"{field}: {path} {fault}.");
+    }
+
+    /// <inheritdoc cref="ValueSurvey.Create"/>
+    public ValueSurvey[] Survey(IReadOnlyList<PixelFormat> formats, bool isComplete = false) =>
+        ValueSurvey.Create(formats, _pack.Index.Rows.Length, isComplete, (number, part) => Read(_pack, number, part));
 
     public PackedImages Open()
     {
@@ -72,13 +103,17 @@ internal sealed class DataPack : IImageSource
             throw Refusal(_pack.Path, misfit);
         }
 
-        var (size, grey) = (rows[0].Width, _request.Channels == 1 ? rows.Length : 0);
+        var crop = _request.Crop ?? _training.Rows.DistinctBy(row => row.Size).Skip(1).Any();
+        var form = ImageForm.For(_request, crop, Description.Parts);
         var folders = named.ConvertAll(name => KeyValuePair.Create(name.Item, counts[name.Index]));
         var facts = new SourceFacts($"{sha256}", [])
         {
             ReversedSha256 = $"{Digest.Of($"{sha256} BtoA")}",
-            Report = new(folders, [new($"{size} x {size}", rows.Length)], grey, Crop: false, [])
+            Report = new(folders, FolderReport.CountSizes(rows.Select(row => row.Size)), Converted: 0, crop, [])
             {
+                Squeezed = rows.Count(row => form.IsSqueezed(row.Size)),
+                Unseen = rows.Average(row => form.MeasureUnseen(row.Size)),
+                ResizedInPack = rows.Count(row => row.Size != (form.Size ?? row.Size)),
                 Names = named.ConvertAll(name => name.Item),
             },
         };
@@ -102,48 +137,22 @@ internal sealed class DataPack : IImageSource
     private static int CountTest(string root) =>
         Path.Combine(root, Test) is var path && File.Exists(path) ? Map(path).Index.Rows.Length : 0;
 
-    private static Pack Map(string path)
-    {
-        Pack? pack = null;
-        var fault = ImageScan.HasContent(path) ? CacheFolder.Try(() => pack = new Pack(path)) : "is empty";
-        return pack ?? throw Refusal(path, fault!);
-    }
-
     private static DatasetException Refusal(string path, string fault) => new($"dataset.path: {path} {fault}.");
 
     /// <summary>Returns why the trial can't use the pack. Null if it can.</summary>
     /// <param name="labels">Number of different labels that the samples have.</param>
     private string? FindMisfit(int labels)
     {
-        var (kind, channels, rows) = (Description.Kind, Description.Parts[0].Channels, _pack.Index.Rows);
+        var kind = Description.Kind;
         var mayLack = _request.Split == Split.Test && kind == DatasetKind.LabelledImages;
-        var size = rows.FirstOrDefault().Width;
-        return size switch
+        return kind switch
         {
             _ when labels == 0 || (labels < Description.Names.Count && !mayLack) =>
                 $"has images of {labels} classes or domains, but needs some for each of its names",
             _ when Description.Names.Any(name => name.Length is 0 or > MaxNameLength || name.Any(char.IsControl)) =>
                 $"has a name that can't be shown; use 1 to {MaxNameLength} characters, without control characters",
             _ when kind != (_request.Kind ?? DatasetKind.LabelledImages) => $"is for task {DatasetKinds.TaskOf(kind)}",
-            _ when channels != _request.Channels => $"has {channels} channels; set model.channels: {channels}",
-            _ when Array.Exists(rows, row => (row.Height, row.Width) != (size, size)) =>
-                "has images that differ in size or aren't square, which this version of divco can't read",
-            _ when size < _request.ImageSize.Longer
-                    || (size != (_request.LoadSize ?? _request.ImageSize) && !IsTestSize(size)) =>
-                $"has images of {size} x {size}, and packs aren't resized; {AdviseOn(size)}",
             _ => null,
         };
     }
-
-    private string AdviseOn(int size) =>
-        size switch
-        {
-            _ when _request.Split == Split.Test =>
-                $"write it with images of model.image_size, {_request.ImageSize.Setting}",
-            < DatasetConfig.MinLoadSize or > DatasetConfig.MaxLoadSize =>
-                $"write it with a size from {DatasetConfig.MinLoadSize} to {DatasetConfig.MaxLoadSize}",
-            _ => $"set dataset.load_size: {size}, and model.image_size to at most that",
-        };
-
-    private bool IsTestSize(int size) => _request.Split == Split.Test && size == _request.ImageSize;
 }

@@ -4,6 +4,8 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
 
 namespace DivCo.Training.Data.Packs;
@@ -52,10 +54,11 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         {
             var isValid =
                 row is { Height: > 0 and <= ImageLimits.MaxSide, Width: > 0 and <= ImageLimits.MaxSide }
+                && description.BytesOf(row.Size) <= ImageLimits.MaxSampleBytes
                 && (uint)row.Label < Math.Max(1, description.Names.Count);
             offset +=
                 isValid && row.Offset == offset
-                    ? description.BytesOf(row.Height, row.Width)
+                    ? description.BytesOf(row.Size)
                     : throw new InvalidDataException($"has a wrong offset, size or label in row {number}");
         }
 
@@ -72,7 +75,7 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         file.Position = 0;
         foreach (var (number, row) in index.Rows.Index())
         {
-            for (var left = index.Description.BytesOf(row.Height, row.Width); left > 0; left -= buffer.Length)
+            for (var left = index.Description.BytesOf(row.Size); left > 0; left -= buffer.Length)
             {
                 var bytes = buffer.AsSpan(0, (int)Math.Min(left, buffer.Length));
                 file.ReadExactly(bytes);
@@ -136,9 +139,11 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
 /// <param name="Checksum">CRC-32 of the sample. Unlike the SHA-256, it's cheap enough to check at every read.</param>
 internal readonly record struct PackRow(long Offset, int Height, int Width, int Label, uint Checksum, Digest Sha256)
 {
-    /// <summary>Returns the row of a sample with square images, without its offset and label.</summary>
-    public static PackRow For(ReadOnlySpan<byte> sample, int size) =>
-        new(0, size, size, 0, Crc32.HashToUInt32(sample), Digest.Of(sample));
+    public ImageSize Size => new(Height, Width);
+
+    /// <summary>Returns the row of a sample, without its offset and label.</summary>
+    public static PackRow For(ReadOnlySpan<byte> sample, ImageSize size) =>
+        new(0, size.Height, size.Width, 0, Crc32.HashToUInt32(sample), Digest.Of(sample));
 
     public bool Matches(ReadOnlySpan<byte> sample) => Crc32.HashToUInt32(sample) == Checksum;
 }
@@ -150,15 +155,15 @@ internal readonly record struct PackRow(long Offset, int Height, int Width, int 
 internal sealed record PackDescription(
     DatasetKind Kind,
     IReadOnlyList<string> Names,
-    IReadOnlyList<PackPart> Parts,
+    IReadOnlyList<PixelFormat> Parts,
     IReadOnlyList<string>? Attributes = null
 )
 {
     /// <summary>Returns the description of 8-bit images.</summary>
     public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
-        new(kind, names, [.. Enumerable.Repeat(new PackPart(channels, "uint8"), CountParts(kind))]);
+        new(kind, names, [.. Enumerable.Repeat(new PixelFormat(channels, PixelFormat.Bytes), CountParts(kind))]);
 
-    public long BytesOf(int height, int width) => (long)Parts.Count * Parts[0].Channels * height * width;
+    public long BytesOf(ImageSize size) => (long)size.Pixels * Parts.Sum(part => part.Channels * part.ValueBytes);
 
     /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
     public string? FindFault() =>
@@ -166,13 +171,7 @@ internal sealed record PackDescription(
         {
             _ when Parts.Count != CountParts(Kind) || Parts.Any(part => part is null) =>
                 $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
-            { Attributes: not null } => Unsupported("label vectors (attributes)"),
-            _ when Parts.Any(part => part.Labels is not null) => Unsupported("label maps (labels)"),
-            _ when Parts.FirstOrDefault(part => part.Type != "uint8") is { } part => Unsupported($"type {part.Type}"),
-            _ when Parts.Any(part => part.Range is not null) => Unsupported("a range"),
-            _ when Parts[0].Channels is not (1 or 3) || Parts[0] != Parts[^1] => Unsupported(
-                $"{string.Join(" and ", Parts.Select(part => part.Channels))} channels"
-            ),
+            { Attributes: not null } => "has label vectors (attributes), which this version of divco can't read",
             { Kind: DatasetKind.LabelledImages, Names.Count: 0 }
             or { Kind: DatasetKind.ImagePairs, Names.Count: > 0 }
             or { Kind: DatasetKind.ImageDomains, Names.Count: not 2 } =>
@@ -185,15 +184,7 @@ internal sealed record PackDescription(
         };
 
     private static int CountParts(DatasetKind kind) => kind == DatasetKind.ImagePairs ? 2 : 1;
-
-    private static string Unsupported(string feature) =>
-        $"has {feature}, but this version of divco reads only plain uint8 images, all with 1 or all with 3 channels";
 }
-
-/// <summary>The form of one image of each sample.</summary>
-/// <param name="Range">The stored values that become -1 and 1. Null for the whole range of the type.</param>
-/// <param name="Labels">For a label map, the name of each stored value. Otherwise null.</param>
-internal sealed record PackPart(int Channels, string Type, double[]? Range = null, string[]? Labels = null);
 
 /// <summary>A SHA-256 hash as a value, with the same layout as in a file.</summary>
 internal readonly record struct Digest(ulong First, ulong Second, ulong Third, ulong Fourth)

@@ -1,5 +1,7 @@
 using System.Buffers;
 using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data.Folders;
 
 namespace DivCo.Training.Data.Packs;
 
@@ -28,6 +30,20 @@ internal sealed class PackedImages(
     /// <summary>Null if the cache couldn't take the pack.</summary>
     public string? PackPath => pack?.Path;
 
+    public ImageForm Form { get; } = ImageForm.For(request, facts.Report?.Crop ?? false, index.Description.Parts);
+
+    /// <inheritdoc cref="Dataset.Preparation"/>
+    public ImagePreparation? Preparation
+    {
+        get
+        {
+            var formats = Form.Formats.Select(format => format.IsPhoto ? null : format).ToList();
+            var (input, image) = request.IsReversed ? (formats[^1], formats[0]) : (formats[0], formats[^1]);
+            var height = (Form.Size ?? request.ImageSize).Height;
+            return facts.Report is null ? null : new(height, Form.Crop, image, formats.Count == 2 ? input : null);
+        }
+    }
+
     /// <inheritdoc cref="Dataset.Warning"/>
     public string? Warning { get; set; }
 
@@ -39,34 +55,55 @@ internal sealed class PackedImages(
             _ => new Labelled(this),
         };
 
+    /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
+    public static Pixels Slice(byte[] sample, ImageSize size, IReadOnlyList<PixelFormat> formats, int part)
+    {
+        var offset = part == 0 ? 0 : CountBytes(formats[0]);
+        return new(size.Width, size.Height, formats[part], new(sample, offset, CountBytes(formats[part])));
+
+        int CountBytes(PixelFormat format) => size.Pixels * format.Channels * format.ValueBytes;
+    }
+
+    /// <summary>Reads all samples of a pack that has no source files. Others need no check, because training repairs them.</summary>
+    /// <exception cref="DatasetException">A sample is damaged.</exception>
+    public void CheckPixels()
+    {
+        var count = source is null ? index.Rows.Length : 0;
+        for (var number = 0; number < count; number++)
+        {
+            Copy(number, Augmentation.None, first: []);
+        }
+    }
+
     /// <summary>Copies a sample, cropped to the model's size, as values in [-1, 1].</summary>
+    /// <param name="first">Gets the sample's first image. Empty to only check the sample.</param>
     /// <param name="second">Gets the second image of a pair. Empty for other samples.</param>
     /// <exception cref="DatasetException">Neither the pack nor its source has the sample any more.</exception>
     private void Copy(int number, Augmentation augmentation, Span<float> first, Span<float> second = default)
     {
-        var (load, size) = (index.Rows[number].Width, request.ImageSize.Height);
-        var length = (int)index.Description.BytesOf(load, load);
+        var (stored, size) = (index.Rows[number].Size, request.ImageSize);
+        var length = (int)index.Description.BytesOf(stored);
         var buffer = ArrayPool<byte>.Shared.Rent(length);
-        var levels = buffer.AsSpan(0, length);
-        Read(number, levels);
-
-        // Crop in place: each row moves towards the start, so it overwrites only rows that have moved already.
-        var (left, top) = (augmentation.Left(load, size), augmentation.Top(load, size));
-        var cropped = levels[..(first.Length + second.Length)];
-        for (var row = 0; load != size && row < cropped.Length / size; row++)
+        Read(number, buffer.AsSpan(0, length));
+        for (var part = 0; part < Form.Formats.Count; part++)
         {
-            levels
-                .Slice((((row / size * load) + top + (row % size)) * load) + left, size)
-                .CopyTo(cropped[(row * size)..]);
+            var image = Slice(buffer, stored, Form.Formats, part);
+            if (!image.IsValid())
+            {
+                throw new DatasetException(
+                    $"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label, NaN or an infinite value; write it again with divco.write_pack."
+                );
+            }
+
+            var values = part == 0 ? first : second;
+            if (!values.IsEmpty)
+            {
+                image = (Form.Size ?? stored) == stored ? image.Extend(size) : Form.Prepare(image, part);
+                image.CopyTo(values, augmentation.Window(image.Size, size));
+                Augmentation.Mirror(request.Flip && augmentation.Flip ? values : [], size.Width);
+            }
         }
 
-        if (request.Flip && augmentation.Flip)
-        {
-            Augmentation.Mirror(cropped, size);
-        }
-
-        PixelValues.Scale(cropped[..first.Length], first);
-        PixelValues.Scale(cropped[first.Length..], second);
         ArrayPool<byte>.Shared.Return(buffer);
     }
 
@@ -127,7 +164,7 @@ internal sealed class PackedImages(
 
         public override int Channels => images.Request.Channels;
 
-        public override int InputChannels => Channels;
+        public override int InputChannels => images.Request.InputChannels;
 
         public override ImageSize ImageSize => images.Request.ImageSize;
 

@@ -41,8 +41,10 @@ public static class UploadedImages
                 packs[entry.Pack] = images.PackPath
                     ?? throw new DatasetException($"dataset.path: images are sent as packs, but {images.Warning}");
 
-                // Users of a checkpoint ask for the cropping that was chosen for it.
-                entries[KeyOf(request)] = entries[KeyOf(request with { Crop = entry.Facts.Report!.Crop })] = entry;
+                // Users of a checkpoint ask for the cropping and the formats that were chosen for it.
+                var (_, crop, format, inputFormat) = images.Preparation!;
+                var chosen = request with { Crop = crop, Format = format, InputFormat = inputFormat };
+                entries[KeyOf(request)] = entries[KeyOf(chosen)] = entry;
             }
             catch (DatasetException e) when (e.IsWithoutTestImages) { }
         }

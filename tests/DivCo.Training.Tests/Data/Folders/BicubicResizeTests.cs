@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Tests.Checkpoints;
@@ -37,7 +38,7 @@ public sealed class BicubicResizeTests
                 146,
                 124,
             ],
-            BicubicResize.ToSquare(Picture(13, 9), 5)
+            Resize(Picture(13, 9), 5)
         );
 
     [Theory]
@@ -48,7 +49,7 @@ public sealed class BicubicResizeTests
     {
         var picture = Picture(width, height);
         var expected = Formula(picture, size);
-        var found = BicubicResize.ToSquare(picture, size);
+        var found = Resize(picture, size);
         for (var i = 0; i < expected.Length; i++)
         {
             Assert.InRange(Math.Abs(expected[i] - found[i]), 0, 1.01); // rounding after the first pass can change a level by 1
@@ -72,7 +73,7 @@ public sealed class BicubicResizeTests
         ];
         foreach (var (width, height, size) in cases)
         {
-            File.WriteAllBytes(folder.File($"{width}-{height}-{size}"), Picture(width, height).Levels);
+            File.WriteAllBytes(folder.File($"{width}-{height}-{size}"), Picture(width, height).Levels.ToArray());
         }
 
         Python.Run(
@@ -88,7 +89,7 @@ public sealed class BicubicResizeTests
         Assert.All(cases, one =>
             Assert.Equal(
                 File.ReadAllBytes(folder.File($"{one.Width}-{one.Height}-{one.Size}")),
-                BicubicResize.ToSquare(Picture(one.Width, one.Height), one.Size)
+                Resize(Picture(one.Width, one.Height), one.Size)
             )
         );
     }
@@ -96,13 +97,42 @@ public sealed class BicubicResizeTests
     [Fact]
     public void A_flat_picture_stays_flat_and_a_square_of_the_size_stays_itself()
     {
-        Assert.All(
-            BicubicResize.ToSquare(new Pixels(17, 31, 3, [.. Enumerable.Repeat((byte)200, 17 * 31 * 3)]), 24),
-            level => Assert.Equal(200, level)
+        Assert.All(Resize(new Pixels(17, 31, 3, [.. Enumerable.Repeat((byte)200, 17 * 31 * 3)]), 24), level =>
+            Assert.Equal(200, level)
         );
-        var square = new Pixels(8, 8, 1, Picture(8, 8).Levels);
-        Assert.Equal(square.Levels, BicubicResize.ToSquare(square, 8));
+        var square = new Pixels(8, 8, 1, [.. Picture(8, 8).Levels]);
+        Assert.Equal(square.Levels.ToArray(), Resize(square, 8));
     }
+
+    [Fact]
+    public void Rectangles_and_16_bits_are_resized_as_by_Pillow()
+    {
+        Python.Require("PIL", "numpy");
+        using var folder = new TemporaryFolder();
+        var narrow = Picture(100, 37);
+        var wide = Pixels.Create(narrow.Size, new(1, PixelFormat.Words), i => 9000 + (narrow.Levels[i] * 131));
+        foreach (var image in (Pixels[])[narrow, wide])
+        {
+            File.WriteAllBytes(folder.File(image.Format.Type), image.Levels.AsSpan());
+            File.WriteAllBytes(
+                folder.File($"{image.Format.Type}.out"),
+                BicubicResize.Apply(image, new(50, 31)).Levels.AsSpan()
+            );
+        }
+
+        Python.Run(
+            folder.Path,
+            """
+            import numpy as np, PIL.Image
+            for name, computed, tolerance in (("uint8", "uint8", 0), ("uint16", "float32", 0.55)):
+                image = PIL.Image.fromarray(np.fromfile(name, name).reshape(37, 100).astype(computed))
+                expected = np.asarray(image.resize((31, 50), PIL.Image.BICUBIC), float)
+                assert abs(np.fromfile(f"{name}.out", name).reshape(50, 31) - expected).max() <= tolerance, name
+            """
+        );
+    }
+
+    private static byte[] Resize(Pixels image, int size) => [.. BicubicResize.Apply(image, size).Levels];
 
     private static Pixels Picture(int width, int height) =>
         new(

@@ -27,7 +27,7 @@ public sealed class PeoplesImagesTests : IDisposable
         Assert.Equal(1, report.Transparent);
         Assert.Equal(
             [255, 127, 10, 255, 127, 20, 255, 127, 30],
-            ImageDecoder.Decode(File.ReadAllBytes(_tree.File("a/1.png"))).Levels
+            ImageDecoder.Decode(File.ReadAllBytes(_tree.File("a/1.png"))).Levels.ToArray()
         );
     }
 

@@ -42,7 +42,7 @@ public sealed class PhotoFolderTests : IDisposable
                 select ImageTree.Level(1, channel, x, y),
             ]
         );
-        var squeezed = BicubicResize.ToSquare(pixels, Size);
+        var squeezed = BicubicResize.Apply(pixels, Size).Levels.ToArray();
         Assert.Equal(Array.ConvertAll(squeezed, level => (float)((level / 127.5) - 1)), whole);
         Assert.Equal(
             Levels((channel, x, y) => ImageTree.Level(1, channel, x + 4, y)),
@@ -142,7 +142,7 @@ public sealed class PhotoFolderTests : IDisposable
         var report = FolderReport.Create(_tree.Request(DatasetKind.LabelledImages, Size));
         Assert.Equal([new("train/cat", 2), new("train/dog", 1)], report.Folders);
         Assert.Equal([new("8 x 8", 2), new("20 x 8", 1)], report.Sizes);
-        Assert.Equal((3, 1, true), (report.Count, report.Grey, report.Crop));
+        Assert.Equal((3, 1, true), (report.Count, report.Converted, report.Crop));
         Assert.Mentions(Assert.Single(report.Skipped), "train/dog/2.png", "0 bytes");
     }
 

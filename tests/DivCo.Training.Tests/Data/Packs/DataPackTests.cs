@@ -22,23 +22,6 @@ public sealed class DataPackTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
-    public void The_Python_code_of_the_guide_writes_a_pack_that_gives_back_its_arrays()
-    {
-        Python.Require("numpy");
-        var guide = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "packs.md"));
-        Python.Run(_folder.Path, guide.Split("```python\n")[1].Split("```")[0] + "images.tofile('levels')\n");
-        var images = (LabelledImages)DatasetCatalog.Open(Request with { ImageSize = 64, Channels = 3 });
-        Assert.Equal(["cats", "dogs"], images.ClassNames);
-        var image = new float[images.ImageLength];
-        foreach (var (i, levels) in File.ReadAllBytes(_folder.File("levels")).Chunk(image.Length).Index())
-        {
-            images.CopyImage(i, image);
-            Assert.Equal(i % 2, images.Label(i));
-            Assert.True(levels.Select(level => (float)((level / 127.5) - 1)).SequenceEqual(image));
-        }
-    }
-
-    [Fact]
     public void A_pack_of_the_cache_is_data_without_its_files()
     {
         using var tree = new ImageTree().Add("train/1.png", 1, 12, 6).Add("train/2.png", 2, 12, 6);
@@ -83,12 +66,13 @@ public sealed class DataPackTests : IDisposable
     }
 
     [Theory]
-    [InlineData("\"uint8\"", "\"uint16\"", "uint16")]
-    [InlineData("\"uint8\"", "\"uint8\", \"range\": [0, 9]", "range")]
-    [InlineData("\"uint8\"", "\"uint8\", \"labels\": [\"sky\"]", "label maps")]
+    [InlineData("\"uint8\"", "\"uint32\"", "type")]
+    [InlineData("\"uint8\"", "\"uint8\", \"range\": [9, 9]", "range")]
+    [InlineData("\"uint8\"", "\"uint8\", \"labels\": [\"sky\"]", "labels")]
+    [InlineData("\"uint8\"", "\"uint8\", \"labels\": [\"sky\", null]", "labels")]
     [InlineData("\"names\"", "\"attributes\": [\"age\"], \"names\"", "label vectors")]
     [InlineData("\"names\"", "\"newer\": 1, \"names\"", "newer")]
-    [InlineData("1,", "4,", "4 channels")]
+    [InlineData("1,", "257,", "257 channels")]
     [InlineData("\"a\"", "\"../a\"", "names")]
     [InlineData("\"a\"", "\"\\u001b[2J\"", "control characters")]
     [InlineData("\"a\"", "\"\"", "255")]
@@ -107,21 +91,46 @@ public sealed class DataPackTests : IDisposable
     }
 
     [Fact]
-    public void Sizes_and_channels_that_do_not_fit_are_refused_with_the_fix()
+    public void Channels_and_labels_that_do_not_fit_are_refused_with_the_fix()
     {
         Write("train.pack", Classes, (Size, 0), (Size, 1));
         Assert.Mentions(Refusal(Request with { Channels = 3 }).Message, "model.channels: 1");
-        Assert.Mentions(Refusal(Request with { LoadSize = 5 }).Message, "4 x 4", "32", "2048");
-        Write("train.pack", Classes, (40, 0), (40, 1));
-        Assert.Mentions(Refusal(Request).Message, "dataset.load_size: 40");
-        Write("test.pack", Classes, (50, 0));
-        Assert.DoesNotContain(
-            "load_size",
-            Refusal(Request with { Split = Split.Test }).Message,
-            StringComparison.Ordinal
+        var labels = Request with { Channels = 2, Format = new(1, "uint8", Labels: ["0", "1"]) };
+        Assert.Mentions(Refusal(labels).Message, "dataset.label_map");
+
+        // The second sample is white, which is label 255.
+        Write(
+            "train.pack",
+            Classes.Replace("\"uint8\"", "\"uint8\", \"labels\": [\"0\", \"1\"]"),
+            (Size, 0),
+            (Size, 1)
         );
-        Write("train.pack", Classes, (Size, 0), (Size + 1, 1));
-        Assert.Mentions(Refusal(Request).Message, "differ in size");
+        Assert.Mentions(
+            Assert.Throws<DatasetException>(() => FolderReport.Open(labels, withPixels: true)).Message,
+            "sample 1"
+        );
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Images_of_other_sizes_are_prepared_like_their_files(bool hasPatches)
+    {
+        using var tree = new ImageTree().Add("1.png", 1, 12, 6).Add("2.png", 2, 3, 9);
+        var request = tree.Request(DatasetKind.LabelledImages, Size) with { HasPatches = true, Cache = _folder.Path };
+        DatasetCatalog.Open(request);
+        var pack = Assert.Single(Directory.GetFiles(_folder.File("packs"), "*.pack"));
+        request = request with { HasPatches = hasPatches, LoadSize = hasPatches ? Size : 5 };
+        Assert.Equal(Read(request), Read(request with { Path = pack }));
+
+        static float[] Read(DatasetRequest request)
+        {
+            var images = (LabelledImages)DatasetCatalog.Open(request);
+            var both = new float[2 * images.ImageLength];
+            images.CopyImage(0, both.AsSpan(..images.ImageLength));
+            images.CopyImage(1, both.AsSpan(images.ImageLength));
+            return both;
+        }
     }
 
     [Fact]

@@ -1,0 +1,122 @@
+using System.Drawing;
+using DivCo.Protocol;
+using DivCo.Training.Config;
+
+namespace DivCo.Training.Data.Folders;
+
+/// <summary>Settings that turn the images of a folder or a pack into those from which training crops its windows.</summary>
+/// <param name="Formats">Format of each image of a sample, in the order of the files: A before B.</param>
+/// <param name="Size">Size after resizing. Null if images keep their own.</param>
+/// <param name="Crop">True to resize the largest middle part that has the proportions of the size. False to resize all, which can distort it.</param>
+internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? Size, bool Crop)
+{
+    /// <summary>True if each file has the two images of a pair side by side.</summary>
+    public bool IsSideBySide { get; init; }
+
+    /// <param name="packed">The formats in a pack. Null for image files, which are converted to what the trial needs.</param>
+    /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
+    public static ImageForm For(DatasetRequest request, bool crop, IReadOnlyList<PixelFormat>? packed = null)
+    {
+        var (size, load) = (request.ImageSize, request.LoadSize ?? request.ImageSize);
+        if (!load.Covers(size))
+        {
+            throw new DatasetException(
+                $"dataset.load_size is {load.Setting}, but images can't be smaller than model.image_size ({size.Setting}); set it to at least {size.Setting}."
+            );
+        }
+
+        var isPair = packed is null ? request.Kind == DatasetKind.ImagePairs : packed.Count == 2;
+        (string Prefix, int Channels, PixelFormat? Format) image = ("", request.Channels, request.Format),
+            input = ("input_", request.InputChannels, request.InputFormat);
+        var parts = (isPair, request.IsReversed) switch
+        {
+            (false, _) => new[] { image },
+            (_, false) => [input, image],
+            _ => [image, input],
+        };
+
+        // Resize test images straight to the model's size. Cropping them as in training would cut off their borders.
+        load = request.Split == Split.Test ? size : load;
+        return new(
+            [.. parts.Select((part, i) => ChooseFormat(part.Prefix, part.Channels, part.Format, packed?[i]))],
+            request.HasPatches ? default(ImageSize?) : load,
+            crop
+        );
+    }
+
+    /// <summary>Returns the part of an image that is resized.</summary>
+    public Rectangle FindWindow(ImageSize image)
+    {
+        var (width, height) =
+            Crop && Size is { } size
+                ? (
+                    Math.Clamp(image.Height * size.Width / size.Height, 1, image.Width),
+                    Math.Clamp(image.Width * size.Height / size.Width, 1, image.Height)
+                )
+                : (image.Width, image.Height);
+        return new((image.Width - width) / 2, (image.Height - height) / 2, width, height);
+    }
+
+    /// <summary>Returns true if resizing changes the proportions of an image.</summary>
+    public bool IsSqueezed(ImageSize image) =>
+        !Crop && Size is { } size && image.Width * size.Height != image.Height * size.Width;
+
+    /// <summary>Returns the share of an image's area that training never sees.</summary>
+    public double MeasureUnseen(ImageSize image)
+    {
+        var window = FindWindow(image);
+        return 1 - ((double)window.Width * window.Height / image.Pixels);
+    }
+
+    /// <summary>Returns one image of a sample: cropped, converted and resized.</summary>
+    /// <exception cref="InvalidDataException">The image doesn't fit the settings. The message completes a sentence about its file.</exception>
+    public Pixels Prepare(Pixels image, int part)
+    {
+        if (IsSideBySide && image.Width % 2 != 0)
+        {
+            throw new InvalidDataException(
+                $"is not a pair A|B: {image.Width} x {image.Height} can't be split into two images of the same width"
+            );
+        }
+
+        var (format, width) = (Formats[part], IsSideBySide ? image.Width / 2 : image.Width);
+        var window = FindWindow(new(image.Height, width));
+        window.Offset(part * (image.Width - width), 0);
+        var size = Size ?? new(window.Height, window.Width);
+        if (format.IsPhoto && image.Format.IsPhoto)
+        {
+            return BicubicResize.Apply(image.WithChannels(format.Channels), size, window);
+        }
+
+        var converted = image.Window(window).ConvertTo(format);
+        return format.Labels is null ? BicubicResize.Apply(converted, size) : converted.ResizeNearest(size);
+    }
+
+    public override string ToString() =>
+        $"{string.Join(" and ", Formats)}, {Size?.ToString() ?? "original size"}{(Crop ? ", middle part" : "")}";
+
+    /// <param name="prefix">Start of the names of this image's fields.</param>
+    private static PixelFormat ChooseFormat(string prefix, int channels, PixelFormat? wanted, PixelFormat? packed)
+    {
+        var format = packed is null
+            ? wanted ?? new(channels, PixelFormat.Bytes)
+            : packed with
+            {
+                Range = wanted?.Range ?? packed.Range,
+            };
+        var (field, has) = ($"model.{prefix}channels", format.ModelChannels);
+        var problem = format switch
+        {
+            _ when wanted?.Labels is not null && wanted != format =>
+                $"dataset.{prefix}label_map differs from the pack, which has {packed}; remove it, or write the pack with {prefix}label_map",
+            { Labels: not null, Range: not null } => $"dataset.{prefix}range can't scale the pack's labels; remove it",
+            { Labels: not null } when has != channels =>
+                $"{field} is {channels}, but each of the {has} labels needs a channel; set {field}: {has}",
+            _ when has != channels => $"{field} is {channels}, but the pack has {has}; set {field}: {has}",
+            { Channels: > 4 } when packed is null =>
+                $"{field} is {channels}, but image files have 1 to 4 channels; use fewer, list labels in dataset.{prefix}label_map, {FileKinds.OrPack}",
+            _ => null,
+        };
+        return problem is null ? format : throw new DatasetException($"{problem}.");
+    }
+}

@@ -1,0 +1,302 @@
+using System.Drawing;
+using System.Numerics;
+using System.Numerics.Tensors;
+using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Config;
+
+namespace DivCo.Training.Data;
+
+/// <summary>An image with the values that a file or a pack stores. All conversions give the same bits on every machine.</summary>
+/// <param name="Levels">The bytes of [channels, height, width].</param>
+internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySegment<byte> Levels)
+{
+    // Luma weights of ITU-R BT.601 with 16 fractional bits. They sum to one, so grey pixels keep their level.
+    private const int Red = 19_595,
+        Green = 38_470,
+        Blue = 7_471,
+        Half = 1 << 15;
+
+    /// <summary>Creates an 8-bit image.</summary>
+    public Pixels(int width, int height, int channels, byte[] levels)
+        : this(width, height, new PixelFormat(channels, PixelFormat.Bytes), levels) { }
+
+    public int Channels => Format.Channels;
+
+    public ImageSize Size => new(Height, Width);
+
+    /// <summary>True if the file has transparent pixels, which were blended with white.</summary>
+    public bool OnWhite { get; init; }
+
+    /// <summary>True if the file has several frames. Only the first one was decoded.</summary>
+    public bool IsAnimated { get; init; }
+
+    /// <summary>True if the values are indices into the file's palette.</summary>
+    public bool IsIndexed { get; init; }
+
+    /// <summary>Creates an image. For an integer type, numbers are rounded and clipped, and NaN becomes 0.</summary>
+    /// <param name="number">Returns the stored value at a position in [channels, height, width].</param>
+    public static Pixels Create(ImageSize size, PixelFormat format, Func<int, double> number)
+    {
+        var levels = new byte[checked(format.Channels * size.Pixels * format.ValueBytes)];
+        Action store = format.Type switch
+        {
+            PixelFormat.Bytes => Store<byte>,
+            PixelFormat.Words => Store<ushort>,
+            PixelFormat.SignedWords => Store<short>,
+            _ => Store<float>,
+        };
+        store();
+        return new(size.Width, size.Height, format, levels);
+
+        void Store<T>()
+            where T : unmanaged, INumberBase<T>
+        {
+            var values = MemoryMarshal.Cast<byte, T>(levels.AsSpan());
+            for (var i = 0; i < values.Length; i++)
+            {
+                values[i] = T.CreateSaturating(typeof(T) == typeof(float) ? number(i) : Math.Floor(number(i) + 0.5));
+            }
+        }
+    }
+
+    /// <summary>Converts a generated image to stored values. In a label map, each pixel gets the label with the largest value.</summary>
+    /// <param name="values">[model channels, height, width] in [-1, 1].</param>
+    public static Pixels FromValues(IReadOnlyList<float> values, ImageSize size, PixelFormat format)
+    {
+        var (low, high) = format.Limits;
+        return Create(size, format, format.Labels is null ? i => ToNumber(values[i]) : FindLargest);
+
+        double ToNumber(double value) => ((low + high) / 2) + (value * (high - low) / 2);
+
+        double FindLargest(int pixel) =>
+            Enumerable.Range(0, format.ModelChannels).MaxBy(label => values[(label * size.Pixels) + pixel]);
+    }
+
+    /// <summary>Returns the stored values, [channels, height, width]. A float holds each of them exactly.</summary>
+    public float[] ToNumbers()
+    {
+        var numbers = new float[Levels.Count / Format.ValueBytes];
+        Widen(Levels, numbers);
+        return numbers;
+    }
+
+    /// <summary>Copies a window as the networks see it. A label's channel is 1 where the label is, and -1 elsewhere.</summary>
+    /// <param name="values">Receives [model channels, height, width].</param>
+    public void CopyTo(Span<float> values, Rectangle window)
+    {
+        var (plane, bytes) = (window.Width * window.Height, Format.ValueBytes);
+        var isPlain = Format is { Type: PixelFormat.Bytes, Range: null, Labels: null };
+        var run = window.Size == new Size(Width, Height) ? Channels * plane : window.Width;
+        for (var start = 0; start < Channels * plane; start += run)
+        {
+            var stored = Levels.AsSpan(FindRow(window, start / window.Width), run * bytes);
+            if (isPlain)
+            {
+                PixelValues.Scale(stored, values.Slice(start, run));
+            }
+            else
+            {
+                Widen(stored, values.Slice(start, run));
+            }
+        }
+
+        if (Format.Labels is not null)
+        {
+            // The first channel has the positions of the labels, so it's overwritten last.
+            for (var label = Format.ModelChannels - 1; label >= 0; label--)
+            {
+                for (var i = 0; i < plane; i++)
+                {
+                    values[(label * plane) + i] = values[i] == label ? 1 : -1;
+                }
+            }
+        }
+        else if (!isPlain && Format is not { Type: PixelFormat.Floats, Range: null })
+        {
+            var (low, high) = Format.Limits;
+            foreach (ref var value in values)
+            {
+                value = (float)Math.Clamp((value - ((low + high) / 2)) / ((high - low) / 2), -1, 1);
+            }
+        }
+    }
+
+    /// <summary>Returns the whole image as the networks see it, [model channels, height, width].</summary>
+    public float[] ToValues()
+    {
+        var values = new float[checked(Format.ModelChannels * Width * Height)];
+        CopyTo(values, new(0, 0, Width, Height));
+        return values;
+    }
+
+    public Pixels Window(Rectangle window)
+    {
+        if (window.Size == new Size(Width, Height))
+        {
+            return this;
+        }
+
+        var length = window.Width * Format.ValueBytes;
+        var part = new byte[Channels * window.Height * length];
+        for (var row = 0; row < Channels * window.Height; row++)
+        {
+            Levels.AsSpan(FindRow(window, row), length).CopyTo(part.AsSpan(row * length));
+        }
+
+        return this with
+        {
+            Width = window.Width,
+            Height = window.Height,
+            Levels = part,
+        };
+    }
+
+    /// <summary>Returns an image of at least this size. A smaller one is mirrored at its right and lower edges.</summary>
+    public Pixels Extend(ImageSize least)
+    {
+        var size = new ImageSize(Math.Max(Height, least.Height), Math.Max(Width, least.Width));
+        return size == Size ? this : Pick(size, (place, side, _) => Mirror(place % (2 * side), side));
+
+        static int Mirror(int place, int side) => Math.Min(place, (2 * side) - 1 - place);
+    }
+
+    /// <summary>Resizes the image without blending: each pixel gets the value of the nearest one.</summary>
+    public Pixels ResizeNearest(ImageSize size) =>
+        Pick(size, (place, side, newSide) => ((2 * place) + 1) * side / (2 * newSide));
+
+    /// <summary>Returns an image with the same values in another format. Converts between grey and colour, and finds the labels of a label map.</summary>
+    /// <exception cref="InvalidDataException">The image doesn't fit the format. The message completes a sentence about its file.</exception>
+    public Pixels ConvertTo(PixelFormat format)
+    {
+        if (Format == format)
+        {
+            return this;
+        }
+
+        if (Format.Labels is not null)
+        {
+            return WithLabelValues().ConvertTo(format);
+        }
+
+        var (numbers, plane, channels) = (ToNumbers(), Width * Height, format.HasColours ? 3 : format.Channels);
+        Func<int, double> stored = i => numbers[i];
+        Func<int, double> number = (Channels, channels) switch
+        {
+            _ when Channels == channels => stored,
+            (1, 3) => i => numbers[i % plane],
+            (3, 1) => i => Mix(stored, i, Red, Green, Blue) / (2 * Half),
+            _ => throw new InvalidDataException($"has {CountText.Format(Channels, "channel")} instead of {channels}"),
+        };
+        if (format.Labels is not null)
+        {
+            var (labels, isColour) = (format.ListLabelValues(), format.HasColours);
+            return Create(Size, format, i =>
+                FindLabel(labels, isColour ? Mix(number, i, 1 << 16, 1 << 8, 1) : number(i), isColour)
+            );
+        }
+
+        // Next to 16-bit images, an 8-bit one would be nearly black. Without a range, a 16-bit one would be white.
+        var fits = Format.ValueBytes == 1 ? format.ValueBytes == 1 : format is not { ValueBytes: 1, Range: null };
+        return fits
+            ? Create(Size, format, number)
+            : throw new InvalidDataException(
+                $"has values of type {Format.Type}, but the trial reads {format.Type} from {format.Limits.Low} to {format.Limits.High}"
+            );
+
+        double Mix(Func<int, double> read, int i, double red, double green, double blue) =>
+            (red * read(i)) + (green * read(plane + i)) + (blue * read((2 * plane) + i));
+    }
+
+    /// <summary>Replaces the positions in a label map by the numbers or colours that files have. Returns other images as they are.</summary>
+    public Pixels WithLabelValues()
+    {
+        if (Format.Labels is null)
+        {
+            return this;
+        }
+
+        var (labels, plane) = (Format.ListLabelValues(), Width * Height);
+        var type = labels.Max() > byte.MaxValue ? PixelFormat.Words : PixelFormat.Bytes;
+        return Format.HasColours
+            ? Create(Size, new(3, PixelFormat.Bytes), i => (labels[Levels[i % plane]] >> (16 - (i / plane * 8))) & 0xFF)
+            : Create(Size, new(1, type), i => labels[Levels[i]]);
+    }
+
+    /// <summary>Returns a photo in grey (1 channel) or colour (3 channels). It's much faster than <see cref="ConvertTo"/>.</summary>
+    public Pixels WithChannels(int channels)
+    {
+        if (channels == Channels)
+        {
+            return this;
+        }
+
+        var plane = Width * Height;
+        var levels = Levels.AsSpan();
+        if (Channels == 1)
+        {
+            return new Pixels(Width, Height, channels, [.. levels, .. levels, .. levels]);
+        }
+
+        var grey = new byte[plane];
+        for (var i = 0; i < plane; i++)
+        {
+            grey[i] = (byte)(
+                ((Red * levels[i]) + (Green * levels[plane + i]) + (Blue * levels[(2 * plane) + i]) + Half) >> 16
+            );
+        }
+
+        return new Pixels(Width, Height, channels, grey);
+    }
+
+    /// <summary>Returns true unless the image has an unknown label, NaN or an infinite value.</summary>
+    public bool IsValid() =>
+        Format.Labels is { } labels
+            ? !Levels.AsSpan().ContainsAnyExceptInRange((byte)0, (byte)(labels.Length - 1))
+            : Format.Type != PixelFormat.Floats
+                || TensorPrimitives.IsFiniteAll<float>(MemoryMarshal.Cast<byte, float>(Levels.AsSpan()));
+
+    private static int FindLabel(int[] labels, double value, bool isColour) =>
+        double.IsInteger(value) && Array.IndexOf(labels, (int)value) is >= 0 and var position
+            ? position
+            : throw new InvalidDataException(
+                $"has the value {(isColour ? $"#{(int)value:x6}" : value)}, which isn't one of the labels"
+            );
+
+    /// <summary>Returns the offset in bytes of a window's row. Rows are counted through all channels.</summary>
+    private int FindRow(Rectangle window, int row) =>
+        ((((row / window.Height * Height) + window.Y + (row % window.Height)) * Width) + window.X) * Format.ValueBytes;
+
+    /// <param name="find">Gets a row or column of the result, and the length of that side before and after. Returns the row or column to copy.</param>
+    private Pixels Pick(ImageSize size, Func<int, int, int, int> find)
+    {
+        var numbers = ToNumbers();
+        return Create(size, Format, i =>
+        {
+            var (y, x) = (
+                find(i / size.Width % size.Height, Height, size.Height),
+                find(i % size.Width, Width, size.Width)
+            );
+            return numbers[(((i / size.Pixels * Height) + y) * Width) + x];
+        });
+    }
+
+    private void Widen(ReadOnlySpan<byte> stored, Span<float> numbers)
+    {
+        switch (Format.Type)
+        {
+            case PixelFormat.Bytes:
+                TensorPrimitives.ConvertChecked(stored, numbers);
+                break;
+            case PixelFormat.Words:
+                TensorPrimitives.ConvertChecked(MemoryMarshal.Cast<byte, ushort>(stored), numbers);
+                break;
+            case PixelFormat.SignedWords:
+                TensorPrimitives.ConvertChecked(MemoryMarshal.Cast<byte, short>(stored), numbers);
+                break;
+            default:
+                MemoryMarshal.Cast<byte, float>(stored).CopyTo(numbers);
+                break;
+        }
+    }
+}

@@ -1,0 +1,233 @@
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Export;
+using DivCo.Training.Tests.Tasks.Paired;
+using Sdcb.SimdCodecs.Png;
+
+namespace DivCo.Training.Tests.Data.Folders;
+
+/// <summary>Folders of images that aren't square photos: rectangles, patches, 16 bits, label maps and four channels.</summary>
+public sealed class ImageFormatTests : IDisposable
+{
+    private static readonly ImageSize _size = new(6, 10);
+    private static readonly PixelFormat _labels = new(1, PixelFormat.Bytes, Labels: ["0", "7", "1"]);
+
+    private readonly ImageTree _tree = new();
+
+    public void Dispose() => _tree.Dispose();
+
+    [Theory]
+    [InlineData(1, 16)]
+    [InlineData(2, 16)]
+    [InlineData(3, 16)]
+    [InlineData(4, 16)]
+    [InlineData(1, 8)]
+    [InlineData(2, 8)]
+    [InlineData(3, 8)]
+    [InlineData(4, 8)]
+    public void With_a_range_every_value_reaches_the_networks_and_comes_back(int channels, int bits)
+    {
+        var (low, type) = bits == 16 ? (32_800, PixelFormat.Words) : (20, PixelFormat.Bytes);
+        var file = ImagePng.Draw(10, 6, channels, bits, Value);
+        _tree.Add("a/0.png", file);
+        var format = new PixelFormat(channels, type, [low, low + 200]);
+        var image = Read(Request(channels) with { Format = format });
+        Assert.Equal(Draw(channels, (channel, x, y) => (float)((Value(channel, x, y) - low - 100) / 100.0)), image);
+
+        var (ending, written) = ResultFile.Encode(Pixels.FromValues(image, _size, format));
+        var (given, back) = (Decode(file), Decode(written));
+        Assert.Equal((".png", bits, given.ColorType), (ending, back.BitDepth, back.ColorType));
+        Assert.Equal(given.Pixels, back.Pixels);
+
+        int Value(int channel, int x, int y) => low + (channel * 40) + (y * 10) + x;
+    }
+
+    [Fact]
+    public void Without_a_range_only_the_upper_bits_count_and_values_outside_a_range_are_clipped()
+    {
+        _tree.Add("a/0.png", ImagePng.Draw(10, 6, 1, 16, (_, x, _) => (x * 1000) + 255));
+        Assert.Equal(Draw(1, (_, x, _) => (float)(((((x * 1000) + 255) >> 8) / 127.5) - 1)), Read(Request(1)));
+
+        var window = Request(1) with { Format = new(1, PixelFormat.Words, [2255, 4255]) };
+        Assert.Equal(Draw(1, (_, x, _) => Math.Clamp(x - 3, -1, 1)), Read(window));
+        Assert.Equal(0.7, Assert.Single(FolderReport.Create(window).Values).Clipped, 1e-9);
+
+        _tree.Add("a/1.png", 1, 10, 6, grey: true);
+        Assert.Mentions(Assert.Single(FolderReport.Create(window).Skipped), "a/1.png", "uint8", "uint16");
+    }
+
+    [Theory]
+    [InlineData("grey")]
+    [InlineData("16 bits")]
+    [InlineData("palette")]
+    [InlineData("colours")]
+    public void Labels_are_never_blended_and_come_back_as_their_values(string kind)
+    {
+        int[] values = kind switch
+        {
+            "16 bits" => [0, 26_000, 1],
+            "colours" => [0x000000, 0xFF8000, 0x0000FF],
+            _ => [0, 7, 1],
+        };
+        var (channels, bits) = (kind == "colours" ? 3 : 1, kind == "16 bits" ? 16 : 8);
+        var palette = kind == "palette" ? Enumerable.Range(0, 24).Select(i => (byte)(200 - i)).ToArray() : null;
+        _tree.Add("a/0.png", ImagePng.Draw(30, 18, channels, bits, Value, palette));
+        var format = _labels with { Labels = [.. values.Select(value => channels == 3 ? $"#{value:x6}" : $"{value}")] };
+
+        // Each pixel of the result is the middle one of 3 x 3.
+        var image = Read(Request(3) with { Format = format });
+        Assert.Equal(Draw(3, (label, x, y) => Label((3 * x) + 1, (3 * y) + 1) == label ? 1 : -1), image);
+        var blurred = Array.ConvertAll(image, value => (value / 10) - 0.5f);
+        Assert.Equal(
+            Decode(ImagePng.Draw(10, 6, channels, bits, (c, x, y) => Value(c, (3 * x) + 1, (3 * y) + 1))).Pixels,
+            Decode(ResultFile.Encode(Pixels.FromValues(blurred, _size, format)).Bytes).Pixels
+        );
+
+        static int Label(int x, int y) => ((x / 2) + (y / 5)) % 3;
+        int Value(int channel, int x, int y) =>
+            channels == 3 ? (values[Label(x, y)] >> (16 - (8 * channel))) & 0xFF : values[Label(x, y)];
+    }
+
+    [Fact]
+    public void Unknown_labels_and_channels_that_do_not_fit_are_named()
+    {
+        _tree.Add("a/0.png", ImagePng.Draw(10, 6, 1, 8, (_, _, _) => 7));
+        _tree.Add("a/1.png", ImagePng.Draw(10, 6, 1, 8, (_, x, _) => x == 3 ? 9 : 0));
+        Assert.Mentions(
+            Assert.Single(FolderReport.Create(Request(3) with { Format = _labels }).Skipped),
+            "a/1.png",
+            "9"
+        );
+        Assert.Mentions(Refuse(Request(1) with { Format = _labels }), "model.channels: 3");
+        Assert.Mentions(Refuse(Request(5)), "model.channels", "5", "write_pack");
+        Assert.Mentions(Refuse(Request(4)), "a/0.png", "1 channel", "4");
+
+        static string Refuse(DatasetRequest request) =>
+            Assert.Throws<DatasetException>(() => DatasetCatalog.Open(request)).Message;
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public void Input_and_target_have_their_own_formats(bool isReversed, bool isSideBySide)
+    {
+        if (isSideBySide)
+        {
+            _tree.Add("train/0.png", ImagePng.Draw(20, 6, 1, 16, (_, x, _) => x < 10 ? x % 2 * 7 : 990 + x));
+        }
+        else
+        {
+            _tree.Add(isReversed ? "B/0.png" : "A/0.png", ImagePng.Draw(10, 6, 1, 8, (_, x, _) => x % 2 * 7));
+            _tree.Add(isReversed ? "A/0.png" : "B/0.png", ImagePng.Draw(10, 6, 1, 16, (_, x, _) => 1000 + x));
+        }
+
+        var scans = new PixelFormat(1, PixelFormat.Words, [1000, 1016]);
+        var pairs = (ImagePairs)
+            DatasetCatalog.Open(Pairs(_size) with { Format = scans, IsReversed = isReversed, Flip = true });
+        var (input, target) = (new float[pairs.InputLength], new float[pairs.ImageLength]);
+        pairs.CopyPair(0, new(0, 0, Flip: true), input, target);
+        Assert.Equal(Draw(3, (label, x, _) => (9 - x) % 2 == label ? 1 : -1), input);
+        Assert.Equal(Draw(1, (_, x, _) => (1 - x) / 8f), target);
+        Assert.Equal((scans, _labels), (pairs.Preparation!.Format, pairs.Preparation.InputFormat));
+    }
+
+    [Fact]
+    public void A_rectangle_is_the_largest_middle_part_with_its_proportions()
+    {
+        _tree.Add("a/0.png", 1, 30, 6, grey: true);
+        var request = Request(1) with { Crop = true };
+        Assert.Equal(Draw(1, (_, x, y) => Photo(1, x + 10, y)), Read(request));
+        Assert.Equal(2 / 3.0, FolderReport.Create(request).Unseen, 1e-9);
+    }
+
+    [Fact]
+    public void Patches_keep_the_scale_and_a_small_image_is_mirrored_to_fill_one()
+    {
+        _tree.Add("a/0.png", 1, 50, 30, grey: true).Add("a/1.png", 2, 4, 20, grey: true);
+        var request = Request(1) with { HasPatches = true };
+        Assert.Equal(Draw(1, (_, x, y) => Photo(1, x + 40, y + 12)), Read(request, 0, new(0.999f, 0.5f, false)));
+        int[] columns = [0, 1, 2, 3, 3, 2, 1, 0, 0, 1];
+        Assert.Equal(Draw(1, (_, x, y) => Photo(2, columns[x], y)), Read(request, 1, new(0.999f, 0, false)));
+        Assert.Equal(1, FolderReport.Create(request).Small);
+        Assert.Equal((50 * 30) + (4 * 20), DatasetCatalog.CountCacheBytes([request]));
+    }
+
+    [Fact]
+    public void An_upload_has_the_images_for_the_format_that_a_checkpoint_records()
+    {
+        _tree.Add("a/0.png", ImagePng.Draw(20, 9, 4, 8, (channel, x, y) => channel + x + y));
+        var request = Request(4) with { HasPatches = true, Crop = false };
+        var (list, packs) = UploadedImages.Prepare([request]);
+        var (sha256, pack) = Assert.Single(packs);
+        _tree.Add("sent/list.images", list).Add($"sent/{sha256}.pack", File.ReadAllBytes(pack));
+        var sent = request with { Path = _tree.File("sent/list.images") };
+        Assert.Equal(Read(request), Read(sent with { Format = DatasetCatalog.Open(sent).Preparation!.Format }));
+    }
+
+    [Fact]
+    public void Patches_of_label_maps_and_16_bits_give_one_hash_for_one_and_three_workers()
+    {
+        for (var i = 0; i < 7; i++)
+        {
+            var (seed, width, height) = (i, 20 + (5 * i), 60 - (3 * i));
+            _tree.Add($"A/{i}.png", ImagePng.Draw(width, height, 1, 8, (_, x, y) => (x + y + seed) / 9 % 2 * 7));
+            _tree.Add($"B/{i}.png", ImagePng.Draw(width + (i / 6), height, 1, 16, (_, x, y) => 300 + (x * y) + seed));
+        }
+
+        var size = new ImageSize(24, 28);
+        var scans = new PixelFormat(1, PixelFormat.Words, [300, 2500]);
+        var data = DatasetCatalog.Open(Pairs(size) with { Format = scans, HasPatches = true, Flip = true });
+        Assert.Mentions(Assert.Single(data.Skipped), "A/6.png", "50 x 42", "51 x 42");
+        var config = PairedTrials.Config().With(PairedArchitecture.Pix2Pix).With(Terms.None);
+        config = config with
+        {
+            Model = config.Model with { ImageSize = size, Channels = 1, InputChannels = 3, Width = 2 },
+            BatchSize = 3,
+            DataShards = 3,
+            Steps = 3,
+        };
+        Assert.Equal(Train(workers: 1), Train(workers: 3));
+
+        string Train(int workers)
+        {
+            using var folder = new TrainingFolder { Data = data };
+            folder.Run(config, workers);
+            Assert.Equal(data.Preparation, folder.Written[^1].Manifest.Preparation);
+            return folder.StateHash;
+        }
+    }
+
+    private static PngImage Decode(byte[] file) => PngReader.Decode(file, TestContext.Current.CancellationToken);
+
+    private static float Photo(int seed, int x, int y) => (float)((ImageTree.Level(seed, 0, x, y) / 127.5) - 1);
+
+    private static float[] Draw(int channels, Func<int, int, int, float> value) =>
+        [.. Enumerable.Range(0, channels * _size.Pixels).Select(i => value(i / _size.Pixels, i % 10, i / 10 % 6))];
+
+    private static float[] Read(DatasetRequest request, int index = 0, Augmentation augmentation = default)
+    {
+        var images = (LabelledImages)DatasetCatalog.Open(request);
+        var image = new float[images.ImageLength];
+        images.CopyImage(index, augmentation, image);
+        return image;
+    }
+
+    private DatasetRequest Request(int channels) =>
+        _tree.Request(DatasetKind.LabelledImages, 1, channels: channels) with
+        {
+            ImageSize = _size,
+        };
+
+    private DatasetRequest Pairs(ImageSize size) =>
+        Request(1) with
+        {
+            Kind = DatasetKind.ImagePairs,
+            ImageSize = size,
+            InputChannels = 3,
+            InputFormat = _labels,
+        };
+}
