@@ -75,6 +75,7 @@ public sealed class ImageShapeTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public void Large_images_are_generated_in_several_calls_like_one_by_one()
     {
         var (config, data) = ShapedTrials.Create("classes", new(512, 1024));
@@ -205,9 +206,11 @@ public sealed class ImageShapeTests
 
         var unfit = config with { Model = config.Model with { ImageSize = 32, InputChannels = 3 } };
         var errors = Assert.Throws<TrainingConfigException>(() => TrialNetworkCheck.Run(unfit, dataRoot: null));
-        Assert.Equal(2, errors.Message.Split('\n').Length);
-        Assert.All(errors.Message.Split('\n'), error =>
-            Assert.Mentions(error, "model.image_size: [10, 18]", "model.input_channels: 1")
+        Assert.Collection(
+            errors.Message.Split('\n'),
+            input => Assert.Mentions(input, "g.pt2", "model.image_size: [10, 18]", "model.input_channels: 1"),
+            output => Assert.Mentions(output, "g.pt2", "model.image_size: [10, 18]", "model.channels: 3"),
+            pair => Assert.Mentions(pair, "d.pt2", "model.image_size: [10, 18]", "model.input_channels: 1")
         );
     }
 

@@ -297,7 +297,7 @@ internal sealed class ExportedNetwork
             )
             {
                 throw new ExportedNetworkException(
-                    $"it returns {wanted[i].Name} of shape {ShapeText(shape)}, but the trial needs {expected}; change the trial or the network"
+                    $"it returns {wanted[i].Name} of shape {ShapeText(shape)}, but the trial needs {expected}; {InputForm.Advice(wanted[i].Name, shape)}"
                 );
             }
         }

@@ -155,7 +155,8 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
             select (pair.Second.Name, pair.First),
         ];
 
-    private static string Advice(string name, long?[] shape) =>
+    /// <summary>Returns the settings with which a trial fits an input or output of this shape.</summary>
+    public static string Advice(string name, long?[] shape) =>
         (name, shape) switch
         {
             ("latents", [{ } numbers, ..]) when shape.Skip(1).All(size => size == 1) =>
