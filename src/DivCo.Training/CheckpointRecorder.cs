@@ -3,6 +3,7 @@ using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
+using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training;
@@ -91,7 +92,10 @@ internal sealed class CheckpointRecorder : IDisposable
                 _run.Replica.IsInexact,
                 _networks.GetAwaiter().GetResult(),
                 _run.Replica.Dataset.Preparation
-            );
+            )
+            {
+                LabelVectors = (_run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
+            };
             TorchRuntime.EnterThread();
             var (weights, moments) = copy.Canonical;
             var written = _run.Output.WriteWithRetry(

@@ -167,8 +167,8 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     /// <summary>Returns the class names of the picture's rows. Null if the conditions are images.</summary>
     private IEnumerable<string>? GetRowNames() =>
-        run.Replica.Dataset is LabelledImages { ClassNames: var names }
-            ? _task.PictureConditions.Select(condition => SampleGrid.Label(names[condition], condition))
+        run.Replica.Dataset is LabelledImages labelled
+            ? _task.PictureConditions.Select(condition => SampleGrid.Label(labelled.NameOf(condition), condition))
             : null;
 
     private void WritePicture(string path, byte[] png)

@@ -141,8 +141,37 @@ public sealed class GenerateTests : IDisposable
     }
 
     [Fact]
+    public async Task Conditions_can_combine_attributes()
+    {
+        var model = new UntrainedCheckpoint
+        {
+            Classes = ["Male", "Smiling", "age"],
+            Vectors =
+            [
+                [0, 1, 0],
+                [1, 1, 0.5f],
+            ],
+        };
+        var checkpoint = model.Write(At("model"));
+        var usual = await Generate(checkpoint, "--count", "1");
+        var chosen = await Generate(checkpoint, "--count", "1", "--condition", "age=0.5,Smiling,Male", "none", "all");
+
+        Assert.Equal(
+            ["Male,Smiling,age=0.5", "none", "Male", "Smiling", "age"],
+            chosen.Json.GetProperty("attributes").EnumerateArray().Select(name => name.GetString())
+        );
+        Assert.Equal(usual.Files["1-Male-Smiling-age-0-5-0000.png"], chosen.Files["0-Male-Smiling-age-0-5-0000.png"]);
+        Assert.Equal(usual.Files["0-Smiling-0000.png"], chosen.Files["3-Smiling-0000.png"]);
+        Assert.Distinct(chosen.Files.Values);
+        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "Male,Smilling"), "'Smilling'", "Smiling?");
+        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "0"), "'0'", "Male");
+        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "age=old"), "'old'");
+    }
+
+    [Fact]
     public void A_name_is_never_taken_for_a_position()
     {
+        Assert.Throws<CommandException>(() => ConditionNames.Resolve("1", ["-1", "0.5"], 2));
         string[] numbered = ["1", "10", "2"];
         Assert.Equal([2], ConditionNames.Resolve("2", numbered, 3));
         Assert.Equal("2", ConditionNames.FileNameOf(1, "2"));

@@ -21,6 +21,9 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 
     public string[] Classes { get; init; } = ["disc", "square", "diamond", "ring"];
 
+    /// <summary>Not null if <see cref="Classes"/> names attributes.</summary>
+    public float[][]? Vectors { get; init; }
+
     public int Step { get; init; } = 2;
 
     public Dictionary<string, double> Metrics { get; init; } = [];
@@ -56,6 +59,7 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
         var facts = new CheckpointFacts("x/0", TrialHash.Of(trial), Epoch: 1, "cpu", Metrics, TrialFile.Write(trial))
         {
             ClassNames = hasClasses ? Classes : null,
+            LabelVectors = Vectors,
             Networks = networks,
         };
         var weights = Generator is null ? DrawWeights(TrainingConfig.Parse(trial, name => name)) : [];

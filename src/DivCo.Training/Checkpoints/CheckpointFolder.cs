@@ -163,6 +163,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
                 Metrics = found.Metrics,
                 DatasetSha256 = manifest.DatasetSha256,
                 ClassNames = manifest.ClassNames,
+                LabelVectors = manifest.LabelVectors,
                 Inexact = manifest.Inexact == true || !manifest.HasCurrentArithmetic,
                 Networks = CheckpointReader.ReadNetworks(other.PathOf(name), manifest),
                 Preparation = manifest.Preparation,
@@ -387,7 +388,10 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
             facts.Preparation?.Crop,
             facts.Preparation?.Format,
             facts.Preparation?.InputFormat
-        ).WithContentHash();
+        )
+        {
+            LabelVectors = facts.LabelVectors,
+        }.WithContentHash();
         CheckpointFile written = DurableFiles.Write(Path.Combine(folder, CheckpointReader.ManifestFile), file =>
             file.Write(manifest.Encode())
         );

@@ -35,7 +35,7 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// SHA-256 of this manifest's JSON with this member empty, so that changes to other members, such as metrics, are detected.
 /// </param>
 /// <param name="DatasetSha256">SHA-256 of the training data. </param>
-/// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes.</param>
+/// <param name="ClassNames">Names of the classes or attributes, in order. Absent for data sets without classes.</param>
 /// <param name="Arithmetic">
 /// Version of the arithmetic that computed the weights: see <see cref="CurrentArithmetic"/>.
 /// </param>
@@ -84,6 +84,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore]
     public ImagePreparation? Preparation =>
         LoadSize is { } size && Crop is { } crop ? new ImagePreparation(size, crop, Format, InputFormat) : null;
+
+    /// <summary>The vectors of attributes that sample pictures show. Absent if <see cref="ClassNames"/> doesn't name attributes.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<float[]>? LabelVectors { get; init; }
 
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]
@@ -244,7 +248,11 @@ public sealed record CheckpointFacts(
     bool Inexact = false,
     IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? Networks = null,
     ImagePreparation? Preparation = null
-);
+)
+{
+    /// <inheritdoc cref="CheckpointManifest.LabelVectors"/>
+    public IReadOnlyList<float[]>? LabelVectors { get; init; }
+}
 
 /// <summary>
 /// The state that a checkpoint stores. Everything else that a training needs to resume (counters, positions in the data, random streams) follows from

@@ -442,6 +442,18 @@ public sealed record DatasetConfig
     )]
     public bool Subfolders { get; init; }
 
+    /// <summary>Null if the folders are the classes.</summary>
+    public LabelSource? Labels { get; init; }
+
+    [Setting(
+        "dataset.balance",
+        "Draw the images of rare classes as often as those of common ones. With attributes, each combination counts as a class.",
+        WhenAbsent = false,
+        When = nameof(FieldConditions.Classes),
+        OtherNames = ["balanced", "class_balance", "oversample", "class_weights", "weighted_sampler"]
+    )]
+    public bool Balance { get; init; }
+
     /// <summary>True if the second image of a pair is the input and the first one the target.</summary>
     public bool IsReversed { get; init; }
 
@@ -476,6 +488,7 @@ public sealed record DatasetConfig
             HasPatches = trial.Dataset.Crop == "random",
             Format = images,
             InputFormat = inputs,
+            Labels = LabelSource.Parse(trial.Dataset),
             IsReversed = trial.Dataset.Direction == "BtoA",
         };
     }

@@ -150,6 +150,9 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     /// <summary><c>dataset.direction</c> of an image-folder with pairs: true if image B of each pair is the input and image A the target.</summary>
     public bool IsReversed { get; init; }
 
+    /// <summary><c>dataset.labels</c> of an image-folder, with its columns. Null if the folders are the classes.</summary>
+    public LabelSource? Labels { get; init; }
+
     /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
     public string? Cache { get; init; }
 
@@ -179,6 +182,7 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             Format = dataset.Format,
             InputFormat = dataset.InputFormat,
             Subfolders = dataset.Subfolders,
+            Labels = dataset.Labels,
             IsReversed = dataset.IsReversed,
             Flip = dataset.Flip && split == Split.Train,
         };

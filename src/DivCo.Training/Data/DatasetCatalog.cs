@@ -70,10 +70,10 @@ public static class DatasetCatalog
     /// <c>image-folder</c>, this doesn't decode any images.
     /// </summary>
     /// <inheritdoc cref="Open(TrainingConfig, Split, string?)"/>
-    internal static long[] ConditionShape(TrainingConfig config, string? dataRoot) =>
+    internal static (long[] Shape, bool HasAttributes) DescribeCondition(TrainingConfig config, string? dataRoot) =>
         config.Dataset.Name == ImageFolder.DatasetName
-            ? ImageFolder.ConditionShape(DatasetRequest.For(config, Split.Train, dataRoot))
-            : ((IConditionedImages)Open(config, Split.Train, dataRoot)).ConditionShape;
+            ? ImageFolder.DescribeCondition(DatasetRequest.For(config, Split.Train, dataRoot))
+            : (((IConditionedImages)Open(config, Split.Train, dataRoot)).ConditionShape, false);
 
     /// <summary>Opens a data set without mirroring.</summary>
     /// <inheritdoc cref="Open(DatasetRequest)"/>

@@ -1,3 +1,4 @@
+using System.Numerics.Tensors;
 using DivCo.Protocol;
 
 namespace DivCo.Training.Data;
@@ -18,36 +19,44 @@ internal interface IConditionedImages
     /// <summary>Number of different conditions.</summary>
     int Conditions { get; }
 
-    /// <summary>Shape of one condition: [classes], or [C, H, W] for an image.</summary>
+    /// <summary>Shape of one condition: [classes] or [attributes], or [C, H, W] for an image.</summary>
     long[] ConditionShape { get; }
 
-    /// <summary>Copies a condition: a one-hot vector, or an image with values in [-1, 1].</summary>
+    /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
     void CopyCondition(int condition, Span<float> values);
 
     /// <summary>Copies an image and its condition, with the same augmentation for both.</summary>
     void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image);
 }
 
-/// <summary>Images with one class each.</summary>
+/// <summary>Images with one label each. A label stands for a class, or for a vector of attributes.</summary>
 public abstract class LabelledImages : Dataset, IConditionedImages
 {
     /// <summary>Number of images.</summary>
     public abstract int Count { get; }
 
-    /// <summary>Names of the classes, in the order of their labels.</summary>
+    /// <summary>Names of the elements of a condition: the classes in the order of their labels, or the attributes.</summary>
     public abstract IReadOnlyList<string> ClassNames { get; }
 
-    /// <summary>Number of classes.</summary>
+    /// <summary>Number of classes or attributes.</summary>
     public int Classes => ClassNames.Count;
+
+    /// <summary>The attributes that each label stands for, the most common first. Null if labels are classes.</summary>
+    public virtual IReadOnlyList<float[]>? Vectors => null;
+
+    /// <summary>Number of different labels.</summary>
+    public int Conditions => Vectors?.Count ?? Classes;
 
     /// <summary>
     /// Creates a data set with class names but no images. With such a data set, a model can generate images on machines that don't have the original
     /// images.
     /// </summary>
-    public static LabelledImages WithoutImages(IReadOnlyList<string> names, int channels, ImageSize imageSize) =>
-        new ClassNamesOnly(names, channels, imageSize);
-
-    int IConditionedImages.Conditions => Classes;
+    public static LabelledImages WithoutImages(
+        IReadOnlyList<string> names,
+        int channels,
+        ImageSize imageSize,
+        IReadOnlyList<float[]>? vectors = null
+    ) => new ClassNamesOnly(names, channels, imageSize, vectors);
 
     long[] IConditionedImages.ConditionShape => [Classes];
 
@@ -55,6 +64,12 @@ public abstract class LabelledImages : Dataset, IConditionedImages
 
     void IConditionedImages.CopyCondition(int condition, Span<float> values)
     {
+        if (Vectors is not null)
+        {
+            Vectors[condition].CopyTo(values);
+            return;
+        }
+
         values.Clear();
         values[condition] = 1;
     }
@@ -65,7 +80,21 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         CopyImage(index, augmentation, image);
     }
 
-    /// <summary>Returns the class of image <paramref name="index"/>, in [0, <see cref="Classes"/>).</summary>
+    /// <summary>Returns the name of a label: its class, or its attributes as <see cref="LabelVector"/> writes them.</summary>
+    public string NameOf(int label) =>
+        Vectors is null ? ClassNames[label] : LabelVector.Format(ClassNames, Vectors[label]);
+
+    /// <summary>Returns the images of a label. A vector may be unique, so those with the nearest vectors fill up to <paramref name="least"/>.</summary>
+    internal int[] FindImages(int label, int least)
+    {
+        var all = Enumerable.Range(0, Count);
+        int[] own = [.. all.Where(index => Label(index) == label)];
+        return Vectors is null || own.Length >= least
+            ? own
+            : [.. all.OrderBy(index => TensorPrimitives.Distance(Vectors[Label(index)], Vectors[label])).Take(least)];
+    }
+
+    /// <summary>Returns the label of image <paramref name="index"/>, in [0, <see cref="Conditions"/>).</summary>
     /// <exception cref="ArgumentOutOfRangeException">The index is out of range.</exception>
     public abstract int Label(int index);
 
@@ -96,12 +125,17 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         }
     }
 
-    private sealed class ClassNamesOnly(IReadOnlyList<string> names, int channels, ImageSize imageSize) : LabelledImages
+    private sealed class ClassNamesOnly(
+        IReadOnlyList<string> names,
+        int channels,
+        ImageSize imageSize,
+        IReadOnlyList<float[]>? vectors
+    ) : LabelledImages
     {
         public override string Name => "classes";
 
         /// <summary>Pretends to have one image for each class, because a task can't be created for an empty data set.</summary>
-        public override int Count => names.Count;
+        public override int Count => Conditions;
 
         public override int Channels => channels;
 
@@ -110,6 +144,8 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         public override string Sha256 => "";
 
         public override IReadOnlyList<string> ClassNames => names;
+
+        public override IReadOnlyList<float[]>? Vectors => vectors;
 
         public override int Label(int index) => index;
 

@@ -24,9 +24,20 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
     private int _epoch = -1;
     private int[] _order = [];
 
+    /// <summary>
+    /// The images of each class, to draw all classes equally often. Each image is then an independent draw of a class and of one of its images, as with
+    /// PyTorch's WeightedRandomSampler. Null for epochs.
+    /// </summary>
+    public int[][]? Classes { get; init; }
+
     /// <summary>Returns the indices of the images of one step, in batch order. Thread-safe.</summary>
     public ReadOnlySpan<int> Batch(int step)
     {
+        if (Classes is not null)
+        {
+            return Enumerable.Range(0, batchSize).Select(sample => Draw(Draw(Classes, sample, 0), sample, 1)).ToArray();
+        }
+
         var (epoch, batch) = Math.DivRem(step, _stepsPerEpoch);
         lock (_gate)
         {
@@ -37,6 +48,12 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
 
             return _order.AsSpan(batch * batchSize, batchSize);
         }
+
+        T Draw<T>(T[] choices, int sample, uint element) =>
+            choices[
+                new PhiloxStream(seed, StreamPurpose.BalancedDraw).Bits((uint)step, (uint)sample, 0, element)
+                    % (ulong)choices.Length
+            ];
     }
 
     /// <summary>Returns the image indices 0 to <paramref name="count"/> - 1 in the random order of one epoch.</summary>

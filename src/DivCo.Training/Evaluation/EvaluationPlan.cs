@@ -82,8 +82,8 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
     /// </summary>
     private static int[] OfClasses(LabelledImages images, int samples)
     {
-        var seen = new long[images.Classes];
-        var counts = new int[images.Classes];
+        var seen = new long[images.Conditions];
+        var counts = new int[images.Conditions];
         for (var i = 0; i < images.Count; i++)
         {
             seen[images.Label(i)]++;

@@ -69,7 +69,7 @@ internal abstract class RealImages
             return RandomFillings(fills, stream);
         }
 
-        return training is LabelledImages labelled
+        return training is LabelledImages { Vectors: null } labelled
             ? ImagesOfClass(labelled, stream)
             : OtherTargets(training, test, conditions, stream);
     }
@@ -78,7 +78,7 @@ internal abstract class RealImages
     /// Returns true if the images of <see cref="CreateStandIns"/> are correct for their conditions. Otherwise they come from other conditions, and
     /// metrics that compare the images of one condition mean nothing.
     /// </summary>
-    public static bool StandInsFitConditions(Dataset test) => test is LabelledImages or Fills;
+    public static bool StandInsFitConditions(Dataset test) => test is LabelledImages { Vectors: null } or Fills;
 
     /// <summary>Returns how many of an evaluation's images from <see cref="CreateStandIns"/> are equal to an earlier one.</summary>
     public static int CountRepeats(Dataset training, Dataset test, int conditions, int samples, ulong seed)

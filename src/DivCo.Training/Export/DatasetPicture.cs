@@ -33,7 +33,7 @@ public static class DatasetPicture
 
     private static List<(string Name, float[][] Images)> Classes(LabelledImages images, AugmentationStream varied)
     {
-        var shown = images.ClassNames.Take(MostRows).Select(_ => new List<int>()).ToList();
+        var shown = Enumerable.Range(0, Math.Min(images.Conditions, MostRows)).Select(_ => new List<int>()).ToList();
         for (var i = 0; i < images.Count; i++)
         {
             var label = images.Label(i);
@@ -48,7 +48,7 @@ public static class DatasetPicture
             .. shown.Select(
                 (some, label) =>
                     (
-                        SampleGrid.Label(images.ClassNames[label], label),
+                        SampleGrid.Label(images.NameOf(label), label),
                         Row(images, some.Count, (i, image) => images.CopyImage(some[i], varied.Draw(0, i), image))
                     )
             ),

@@ -21,7 +21,13 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public int Conditions => model.Task.Conditions;
 
     /// <summary>Names of the conditions. Null if conditions are images without names.</summary>
-    public IReadOnlyList<string>? ConditionNames => (model.Dataset as LabelledImages)?.ClassNames;
+    public IReadOnlyList<string>? ConditionNames { get; } =
+        model.Dataset is LabelledImages labelled
+            ? [.. Enumerable.Range(0, labelled.Conditions).Select(labelled.NameOf)]
+            : null;
+
+    /// <inheritdoc cref="GanTask.HasAttributes"/>
+    public bool HasAttributes => model.Task.HasAttributes;
 
     /// <summary>The few conditions that sample pictures show.</summary>
     public IReadOnlyList<int> PictureConditions => model.Task.PictureConditions;
@@ -71,7 +77,13 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         var latents = new float[count * LatentDim];
         for (var i = 0; i < count; i++)
         {
-            LatentAugmentation.DrawNormals(_stream, 0, condition, first + i, latents.AsSpan(i * LatentDim, LatentDim));
+            LatentAugmentation.DrawNormals(
+                _stream,
+                0,
+                HasAttributes ? 0 : condition,
+                first + i,
+                latents.AsSpan(i * LatentDim, LatentDim)
+            );
         }
 
         return latents;
@@ -219,7 +231,7 @@ internal static class FixedSamples
                 LatentAugmentation.DrawNormals(
                     stream,
                     0,
-                    conditions[row],
+                    task.HasAttributes ? 0 : conditions[row],
                     i,
                     latents.Values.Slice(i * task.LatentDim, task.LatentDim)
                 );

@@ -25,7 +25,7 @@ internal sealed class RowNames
         + "a00E1FHF bGGUHHHU c00EGGHE d11FHHHF e00EHVGE f698S888 g00FHHHF1E hGGMPHHH i40C444E j2062222IC kGGIKOKI lC44444E m00QLLLL n00MPHHH o00EHHHE "
         + "p00UHHHUGG q00FHHHF11 r00MPGGG s00FGE1U t88S8896 u00HHHJD v00HHHA4 w00HHLLA x00HA4AH y00HHHHF1E z00V248V "
         + "0EHJLPHE 14C4444E 2EH1248V 3V2421HE 426AIV22 5VGU11HE 668GUHHE 7V124888 8EHHEHHE 9EHHF12C "
-        + "-000E000 _000000V .00000CC ,00000C48 /11248GG (2488842 )8422248 &CIK8LID '4480000 +044V440 :0CC0CC0 ?EH12404";
+        + "-000E000 _000000V .00000CC ,00000C48 /11248GG (2488842 )8422248 &CIK8LID '4480000 +044V440 =00V0V00 :0CC0CC0 ?EH12404";
 
     private static readonly Dictionary<char, int[]> _points = Letters
         .Split(' ')
@@ -75,10 +75,12 @@ internal sealed class RowNames
     }
 
     /// <summary>
-    /// Returns the label for a condition's row: its name, or its number if the name has letters that the font doesn't have.
+    /// Returns the label for a condition's row: its name, or its number if the name has letters that the font doesn't have, or is a list of
+    /// attributes that doesn't fit.
     /// </summary>
     public static string Label(string name, int number) =>
         name.Any(letter => (char.IsLetter(letter) || char.IsSurrogate(letter)) && !_points.ContainsKey(letter))
+        || (name.Length > MaxLetters && name.Contains(','))
             ? $"{number}"
             : name;
 

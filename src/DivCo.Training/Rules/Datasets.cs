@@ -117,6 +117,7 @@ internal static class DatasetRules
             CheckUse(space, "dataset.input_range", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.label_map", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.input_label_map", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, "dataset.labels", set => set.Name == KnownDataset.ImageFolder),
             CheckLoadSize(space),
             CheckBatchSize(space),
         }.OfType<Violation>();

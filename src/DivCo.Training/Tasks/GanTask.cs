@@ -13,7 +13,7 @@ namespace DivCo.Training.Tasks;
 internal abstract class GanTask(ComputeDevice device) : IDisposable
 {
     /// <summary>The largest number of rows in a sample picture.</summary>
-    protected const int LargestPicture = 10;
+    public const int LargestPicture = 10;
 
     public ComputeDevice Device => device;
 
@@ -62,6 +62,9 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
 
     /// <summary>Returns a condition as an image, [input channels, H, W] in [-1, 1]. Null if conditions aren't images.</summary>
     public virtual Tensor? ConditionImage(int condition) => null;
+
+    /// <summary>True if conditions are vectors of attributes. Pictures then use the same latents for all, to show what the attributes change.</summary>
+    public virtual bool HasAttributes => false;
 
     public abstract int LatentDim { get; }
 

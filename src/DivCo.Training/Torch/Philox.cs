@@ -40,6 +40,7 @@ internal enum StreamPurpose : byte
     SecondCode = 6,
     EvaluationLatent = 7,
     SyntheticData = 8,
+    BalancedDraw = 9,
     EvaluationDraw = 20,
     ClassifierOrder = 21,
     Augmentation = 10,

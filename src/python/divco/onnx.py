@@ -51,6 +51,8 @@ def export(folder, generator=None):
     elif (folder / "generator.py").exists():
         facts = json.loads((folder / "model.json").read_text())
         networks, about = _built_in(folder, facts), {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
+        if facts["attributes"]:
+            about["attributes"] = json.dumps(facts["attributes"])
     else:
         raise ValueError(f"{folder} has neither generator.py nor {GRAPH}; expected a folder that `divco export` wrote")
 
@@ -77,7 +79,8 @@ def _built_in(folder, facts):
     network = runpy.run_path(str(folder / "generator.py"))["load"](folder)
     latents = torch.zeros(facts["latent_dim"])
     if facts["task"] == "class_conditional":
-        return {"generator.onnx": (network, {"latents": latents, "labels": torch.tensor(0)})}
+        labels = torch.zeros(facts["classes"]) if facts["attributes"] else torch.tensor(0)
+        return {"generator.onnx": (network, {"latents": latents, "labels": labels})}
 
     image = torch.zeros(facts["input_channels"], *facts["image_size"])
     inputs = {"image": image, "latents": latents}

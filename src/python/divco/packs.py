@@ -6,6 +6,7 @@
 
 Needs only NumPy. docs/images.md is the guide, and docs/packs.md defines the format.
 """
+import collections
 import hashlib
 import itertools
 import json
@@ -13,6 +14,7 @@ import math
 import numbers
 import os
 import pathlib
+import re
 import struct
 import uuid
 import zlib
@@ -24,6 +26,7 @@ _MAX_CHANNELS = 256
 _MAX_SIDE = 16_384
 _MAX_SAMPLE_BYTES = 1 << 30
 _MAX_SAMPLES = 30_000_000
+_MAX_VECTOR_VALUES = 10_000_000
 _MISSING = object()
 
 
@@ -33,6 +36,7 @@ def write_pack(
     *,
     inputs=None,
     classes=None,
+    attributes=None,
     domains=None,
     names=None,
     range=None,
@@ -48,9 +52,11 @@ def write_pack(
         images: The images that a model should generate: any iterable of arrays or CPU tensors, [height, width] or [channels, height, width].
             Their sizes may differ. They all have the same type: uint8, uint16, int16 or float32. Other floats are rounded to float32.
         inputs: For pairs, the input of each image. It has that image's height and width, and any channels and type.
-        classes: The class of each image, as a name or a whole number. Without inputs, classes and domains, all images are one class.
+        classes: The class of each image, as a name or a whole number. Without inputs, classes, attributes and domains, all images are one class.
+        attributes: A vector of numbers for each image, which the networks get as it is, instead of a class.
         domains: For translation without pairs, the domain of each image: one of two names.
         names: All classes or domains, in the model's order. By default, those that occur, sorted. Give it if a test pack lacks some classes.
+            With attributes, their names; by default a0, a1 and so on.
         range: The two values of images that become -1 and 1. dataset.range in a sweep file overrides it.
         label_map: Makes images label maps, and lists the values that they can have, such as [0, 1, 7].
         input_range, input_label_map: The same for inputs.
@@ -60,15 +66,15 @@ def write_pack(
         ValueError: An argument or an array can't be used. The message names it, and says what to do.
     """
     path = pathlib.Path(path)
-    given = {name: values for name, values in (("inputs", inputs), ("classes", classes), ("domains", domains)) if values is not None}
+    given = {name: values for name, values in (("inputs", inputs), ("classes", classes), ("attributes", attributes), ("domains", domains)) if values is not None}
     if path.suffix != ".pack":
         raise ValueError(f"path is {path}; use a name that ends with .pack")
     if len(given) > 1:
         raise ValueError(f"{' and '.join(given)} can't be combined; give one of them")
     if inputs is None and (input_range is not None or input_label_map is not None):
         raise ValueError("input_range and input_label_map describe inputs; give inputs, or use range and label_map")
-    if names is not None and classes is None and domains is None:
-        raise ValueError("names lists classes or domains; give one of them, or remove names")
+    if names is not None and classes is None and attributes is None and domains is None:
+        raise ValueError("names lists classes, attributes or domains; give one of them, or remove names")
 
     parts = [] if inputs is None else [_Part("inputs", "input_", input_range, input_label_map, channels_last)]
     parts.append(_Part("images", "", range, label_map, channels_last))
@@ -79,15 +85,23 @@ def write_pack(
             rows, labels = [], []
             for number, (image, other) in enumerate(_zip(images, given)):
                 rows.append(_write_sample(file, number, parts, [image] if inputs is None else [other, image]))
-                labels.append(_name_of(other) if inputs is None else None)
+                if attributes is not None:
+                    labels.append(np.asarray(other, np.float32).tobytes())
+                else:
+                    labels.append(_name_of(other) if inputs is None else None)
             if not 0 < len(rows) <= _MAX_SAMPLES:
                 raise ValueError(f"images has {len(rows)} arrays; give 1 to {_MAX_SAMPLES}")
 
             kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), None), "classes")
-            names = [] if kind == "pairs" else _list_names(kind, labels, names)
+            if attributes is not None:
+                vectors = [vector for vector, _ in collections.Counter(labels).most_common()]
+                names, meaning = vectors, _describe_vectors(vectors, names)
+            else:
+                names = [] if kind == "pairs" else _list_names(kind, labels, names)
+                meaning = {"names": names}
             positions = {name: position for position, name in enumerate(names)}
             index = b"".join(start + struct.pack("<i", positions.get(label, 0)) + hashes for (start, hashes), label in zip(rows, labels))
-            description = json.dumps({"kind": kind, "names": names, "parts": [part.description for part in parts]}).encode()
+            description = json.dumps({"kind": kind, **meaning, "parts": [part.description for part in parts]}).encode()
             identity = hashlib.sha256(index + description).digest()
             file.write(index + description + struct.pack("<qq", len(rows), len(description)) + identity + b"DIVCOPK1")
             file.flush()
@@ -191,14 +205,26 @@ def _name_of(label):
     return str(label.item() if hasattr(label, "item") else label)
 
 
+def _describe_vectors(vectors, names):
+    """Returns the keys of a description for different vectors of attributes, each given as bytes."""
+    vectors = [np.frombuffer(vector, np.float32) for vector in vectors]
+    names = [f"a{number}" for number, _ in enumerate(vectors[0])] if names is None else [_name_of(name) for name in names]
+    if not names or any(len(vector) != len(names) or not np.isfinite(vector).all() for vector in vectors):
+        raise ValueError(f"attributes must have {len(names) or 'some'} finite numbers for each image, one for each name")
+    if len(vectors) * len(names) > _MAX_VECTOR_VALUES:
+        raise ValueError(f"attributes has {len(vectors)} different vectors of {len(names)} numbers; use at most {_MAX_VECTOR_VALUES} numbers")
+    if any("," in name or "=" in name for name in names):
+        raise ValueError("names has a name with ',' or '=', which separate attributes in divco generate --condition; rename it")
+    return {"names": [], "attributes": _list_names("attributes", [], names), "vectors": [vector.tolist() for vector in vectors]}
+
+
 def _list_names(kind, labels, names):
     if names is None:
-        are_numbers = all(label.isdecimal() for label in labels)
-        names = sorted(dict.fromkeys(labels), key=int if are_numbers else None)
+        names = sorted(set(labels), key=lambda name: (float(name) if re.fullmatch(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)", name) else math.inf, name))
     names = [_name_of(name) for name in names]
     for name in names:
-        if not 0 < len(name) <= 255 or not name.isprintable() or "/" in name or name in (".", ".."):
-            raise ValueError(f"{kind} has the name {name!r}; use 1 to 255 printable characters, without /")
+        if not 0 < len(name) <= 255 or not name.isprintable():
+            raise ValueError(f"{kind} has the name {name!r}; use 1 to 255 printable characters")
     unknown = sorted(set(labels) - set(names))
     if unknown:
         raise ValueError(f"{kind} has {unknown[:10]}, which aren't in names; add them")

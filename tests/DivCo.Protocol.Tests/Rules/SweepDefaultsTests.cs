@@ -14,11 +14,14 @@ public sealed class SweepDefaultsTests
         Assert.Equal(
             [
                 "content_updates",
+                "dataset.attributes",
+                "dataset.class_column",
                 "dataset.crop",
                 "dataset.flip",
                 "dataset.input_label_map",
                 "dataset.input_range",
                 "dataset.label_map",
+                "dataset.labels",
                 "dataset.load_size",
                 "dataset.path",
                 "dataset.range",

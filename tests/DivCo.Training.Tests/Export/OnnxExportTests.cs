@@ -3,6 +3,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
@@ -52,6 +53,20 @@ public sealed class OnnxExportTests : IDisposable
         var config = TestTrials.Config(norm: norm);
         Export(config with { Optimizer = config.Optimizer with { Average = 0.3 } }, TestTrials.Modes);
         Run(Convert, """check("generator.onnx", latents=latents, labels=labels)""", ModelCardCode());
+    }
+
+    [Fact]
+    public void Models_of_attributes_take_vectors()
+    {
+        using var tree = new ImageTree();
+        var images = LabelTableTests.OpenAttributes(tree);
+        Export(TestTrials.Config(), images);
+        Run(
+            Convert,
+            $"""check("generator.onnx", latents=latents, labels=numpy.float32([[{string.Join(", ", images.Vectors![2])}]] * {Count}))""",
+            ModelCardCode(),
+            File.ReadAllText(_export.File("README.md")).Split("```python")[1].Split("```")[0]
+        );
     }
 
     [Theory]
@@ -210,7 +225,8 @@ public sealed class OnnxExportTests : IDisposable
         using var folder = new TrainingFolder { Data = dataset };
         folder.Run(config with { Steps = 2 }, workers: 1);
         var snapshot = folder.Checkpoints.Load(folder.Written[^1].Path, TrainingFolder.TrialHash);
-        PyTorchExport.Write(config, snapshot, _export);
+        var manifest = folder.Written[^1].Manifest;
+        PyTorchExport.Write(config, snapshot, _export, manifest.ClassNames, manifest.LabelVectors is not null);
         using var model = new TrainedModel(config, dataset, snapshot, "here", ComputeDevice.Cpu);
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(condition, Count);

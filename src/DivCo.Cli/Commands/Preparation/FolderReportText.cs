@@ -10,7 +10,6 @@ namespace DivCo.Cli.Commands;
 internal sealed class FolderReportText(TrialSpec trial)
 {
     private const int MostSizes = 4;
-    private const int MostNames = 10;
 
     /// <summary>Recommended minimum number of images per class. With fewer images, a generator memorises them and only generates copies.</summary>
     private const int FewImages = 10;
@@ -33,7 +32,7 @@ internal sealed class FolderReportText(TrialSpec trial)
         if (few.Count > 0)
         {
             warnings.Add(
-                $"few images of {FormatList(few)}: generated images will be copies of them; add images, or remove the class"
+                $"few images of {CountText.List(few)}: generated images will be copies of them; add images, or remove the class"
             );
         }
 
@@ -52,7 +51,7 @@ internal sealed class FolderReportText(TrialSpec trial)
     {
         var images = CountText.Format(report.Count, IsPaired ? "pair" : "image");
         var folders = report.Folders.Select(folder => $"{folder.Value} in {Place(folder.Key)}").ToList();
-        yield return $"{images} {purpose}: {FormatList(folders)}";
+        yield return $"{images} {purpose}: {CountText.List(folders)}";
 
         var sizes = report.Sizes.Take(MostSizes).Select(size => $"{size.Value} of {size.Key}").ToList();
         var others = report.Sizes.Skip(MostSizes).Sum(size => size.Value);
@@ -69,12 +68,6 @@ internal sealed class FolderReportText(TrialSpec trial)
         }
     }
 
-    private static string FormatList(List<string> names)
-    {
-        var more = names.Count > MostNames ? $" and {names.Count - MostNames} more" : "";
-        return string.Join(", ", names.Take(MostNames)) + more;
-    }
-
     private static IEnumerable<string> DescribeSkipped(FolderReport report) =>
         report.Skipped.Concat(report.LeftOut.Select(files => $"{files}")).Select(files => $"left out: {files}");
 
@@ -89,7 +82,7 @@ internal sealed class FolderReportText(TrialSpec trial)
             .ToList();
         if (numbered.Count > 0)
         {
-            yield return $"pictures can't show some class names, so they show numbers instead: {FormatList(numbered)}";
+            yield return $"pictures can't show some class names, so they show numbers instead: {CountText.List(numbered)}";
         }
     }
 }

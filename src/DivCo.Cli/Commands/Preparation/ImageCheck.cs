@@ -23,6 +23,8 @@ internal static class ImageCheck
         "dataset.crop",
         "dataset.flip",
         "dataset.subfolders",
+        "dataset.labels",
+        "dataset.class_column",
         "dataset.direction",
         "model.image_size",
         "model.input_channels",

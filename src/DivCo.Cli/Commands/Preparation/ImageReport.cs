@@ -33,10 +33,12 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
         var (test, missing) = InspectTestImages(trial, training, needsTest, withPixels);
         var text = new FolderReportText(trial);
         var changes = new ImageChanges(request, training);
+        var labels = new LabelReport(trial.Dataset, training, images as LabelledImages);
         string[] warnings =
         [
             .. FolderReportText
                 .FindWarnings(training)
+                .Concat(labels.FindWarnings())
                 .Concat(changes.FindWarnings())
                 .Append(images.Warning)
                 .OfType<string>(),
@@ -56,6 +58,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
             ),
             [
                 .. text.Lines("to train on", training, Split.Train),
+                .. labels.Describe().Select(line => $"  {line}"),
                 .. warnings.Select(warning => $"warning: {warning}"),
                 .. test is null ? [] : text.Lines("to compare with", test, Split.Test),
                 .. missing is null ? (string[])[] : [missing],

@@ -6,6 +6,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
@@ -109,7 +110,8 @@ internal static class InitCommand
         {
             var guess = await Task.Run(() => FolderGuess.Create(folder), cancel).WaitAsync(cancel);
             var (values, isPack) = await Task.Run(() => guess.Survey(folder), cancel).WaitAsync(cancel);
-            return (guess, ImageChoices.Propose(values, isPack, crop, guess.Kind != DatasetKind.LabelledImages));
+            var choices = ImageChoices.Propose(values, isPack, crop, guess.Kind != DatasetKind.LabelledImages);
+            return (guess, choices with { Dataset = [.. FirstSweep.DescribeLabels(guess.Labels), .. choices.Dataset] });
         }
         catch (DatasetException e)
         {
@@ -209,6 +211,23 @@ internal static class FirstSweep
                 checkpoint: {every: 100}{{evaluation}}
 
             """;
+    }
+
+    /// <summary>Returns the lines for a table of labels, each with its comment.</summary>
+    public static IEnumerable<(string Field, string Comment)> DescribeLabels(LabelSource? labels)
+    {
+        if (labels is not null)
+        {
+            yield return ($"labels: {Quote(labels.Table)}", "folders makes each subfolder a class instead");
+        }
+
+        if (labels?.ClassColumn is { } column)
+        {
+            yield return (
+                $"class_column: {Quote(column)}",
+                "a guess; for columns with numbers, write attributes: [...] instead"
+            );
+        }
     }
 
     private static string Quote(string path) =>

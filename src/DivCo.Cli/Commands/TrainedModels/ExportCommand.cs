@@ -17,7 +17,8 @@ internal static class ExportCommand
             checkpoint.Config,
             checkpoint.LoadWeights(),
             folder,
-            checkpoint.Manifest.ClassNames
+            checkpoint.Manifest.ClassNames,
+            areAttributes: checkpoint.Manifest.LabelVectors is not null
         );
         terminal.WriteResult(
             new

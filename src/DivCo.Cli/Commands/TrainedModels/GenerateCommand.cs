@@ -19,7 +19,8 @@ internal static class GenerateCommand
 
     public static readonly Option<string[]> Condition = new("--condition")
     {
-        Description = "Name or number of a condition, or all; can be repeated (default: a few representative ones)",
+        Description =
+            "Name or number of a condition, attributes such as Male,age=0.3, or all; can be repeated (default: a few representative ones)",
         HelpName = "condition",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -124,7 +125,7 @@ internal static class GenerateCommand
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
         var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference) : null;
         var dataset = inputs is null
-            ? Data(checkpoint, arguments.GetValue(Part)!)
+            ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
             : InputImages.CreatePlaceholder(config);
         using var model = checkpoint.CreateModel(dataset, inference.Device);
         var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
@@ -184,6 +185,7 @@ internal static class GenerateCommand
                 checkpoint = checkpoint.Folder,
                 step = checkpoint.Manifest.Step,
                 folder,
+                attributes = generator.HasAttributes ? generator.ConditionNames : null,
                 grid,
                 animation,
                 images,
@@ -290,14 +292,17 @@ internal static class GenerateCommand
     /// Returns the data set that defines the conditions. Reads the images only if the checkpoint contains no class names, because the conditions are
     /// images.
     /// </summary>
-    private static Dataset Data(OfflineCheckpoint checkpoint, string split)
+    private static Dataset Data(OfflineCheckpoint checkpoint, string split, string[] conditions)
     {
         if (checkpoint.Manifest.ClassNames is { } names)
         {
             return LabelledImages.WithoutImages(
                 names,
                 checkpoint.Config.Model.Channels,
-                checkpoint.Config.Model.ImageSize
+                checkpoint.Config.Model.ImageSize,
+                checkpoint.Manifest.LabelVectors is not null && conditions.Length > 0
+                    ? ConditionNames.ParseVectors(conditions, names)
+                    : checkpoint.Manifest.LabelVectors
             );
         }
 
@@ -325,11 +330,28 @@ internal static class ConditionNames
     public static List<ImageCondition> Resolve(IReadOnlyList<string> given, ImageGenerator generator)
     {
         var names = generator.ConditionNames;
-        var numbers =
-            given.Count == 0
-                ? generator.PictureConditions
-                : given.SelectMany(name => Resolve(name, names, generator.Conditions));
+        var numbers = given switch
+        {
+            _ when generator.HasAttributes => Enumerable.Range(0, generator.Conditions), // those of ParseVectors
+            [] => generator.PictureConditions,
+            _ => given.SelectMany(name => Resolve(name, names, generator.Conditions)),
+        };
         return [.. numbers.Distinct().Select(number => new ImageCondition(number, FileNameOf(number, names?[number])))];
+    }
+
+    /// <summary>Returns the vectors that words mean. <c>all</c> means each attribute on its own.</summary>
+    /// <exception cref="CommandException">A word names no attribute.</exception>
+    public static List<float[]> ParseVectors(string[] given, IReadOnlyList<string> names)
+    {
+        try
+        {
+            var words = given.SelectMany(word => word == "all" && !names.Contains(word) ? names : [word]);
+            return [.. words.Distinct().Select(word => LabelVector.Parse(names, word))];
+        }
+        catch (FormatException e)
+        {
+            throw new CommandException(ExitCode.Usage, $"--condition: {e.Message}");
+        }
     }
 
     /// <summary>Returns the conditions that a word means. If a class is named by a number, no number means a position.</summary>
@@ -344,7 +366,7 @@ internal static class ConditionNames
             return named >= 0 ? [named] : Enumerable.Range(0, count);
         }
 
-        var hasPositions = !known.Exists(IsNumber);
+        var hasPositions = !known.Exists(one => ClassName.ToNumber(one) is not null);
         if (hasPositions && int.TryParse(name, out var number) && number >= 0 && number < count)
         {
             return [number];
@@ -355,7 +377,7 @@ internal static class ConditionNames
             string.Concat(known.Take(MaxListed).Select(one => $", {one}")) + (known.Count > MaxListed ? ", ..." : "");
         throw new CommandException(
             ExitCode.Usage,
-            $"--condition {name}: there is no such condition; use all{positions}{listed}"
+            $"--condition {name}: there is no such condition; use all{positions}{listed}{NearestKey.Suggest(name, known)}"
         );
     }
 

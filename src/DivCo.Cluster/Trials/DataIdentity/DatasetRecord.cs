@@ -91,7 +91,7 @@ internal sealed class DatasetRecord(string sweepFolder, string? dataRoot)
     {
         var settings =
             request.Name == KnownDataset.ImageFolder
-                ? $"{request.Path}\n{request.Kind}\n{request.Subfolders}\n{request.IsReversed}"
+                ? $"{request.Path}\n{request.Kind}\n{request.Subfolders}\n{request.IsReversed}{request.Labels}"
                 : $"{request.Name}\n{request.ImageSize.Setting}\n{request.Channels}";
         var key = SHA256.HashData(Encoding.UTF8.GetBytes($"{settings}\n{request.Split}"));
         return DatasetFile.PathOf(sweepFolder, Convert.ToHexStringLower(key.AsSpan(0, 8)));

@@ -14,6 +14,9 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 {
     private const int MostFiles = 50;
 
+    /// <summary>The table that labels the images. Null if there is none.</summary>
+    public LabelSource? Labels { get; private init; }
+
     /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
     /// <param name="path">Absolute path of the folder or the pack.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
@@ -27,6 +30,14 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         var root = new FolderTree(Path.TrimEndingDirectorySeparator(path));
         var request = CreateRequest(path);
         var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
+        if (domains is null && TableLayout.Guess(root) is { } labels)
+        {
+            return Create(root, request with { Kind = DatasetKind.LabelledImages, Labels = labels }) with
+            {
+                Labels = labels,
+            };
+        }
+
         return Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains))
             ?? domains
             ?? Read(root, request with { Kind = DatasetKind.LabelledImages }, _ => true)
@@ -44,7 +55,14 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
     /// <inheritdoc cref="Create(string)"/>
     public (IReadOnlyList<ValueSurvey> Values, bool IsPack) Survey(string path)
     {
-        var source = ImageFolder.Find(CreateRequest(path) with { Kind = Kind, Subfolders = Subfolders });
+        var source = ImageFolder.Find(
+            CreateRequest(path) with
+            {
+                Kind = Kind,
+                Subfolders = Subfolders,
+                Labels = Labels,
+            }
+        );
         var some = Measure(isComplete: false);
         var areUnusual = some.Any(values => values.Type != PixelFormat.Bytes || values.Labels is not null);
         return (areUnusual ? Measure(isComplete: true) : some, source is DataPack);

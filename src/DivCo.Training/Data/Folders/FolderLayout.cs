@@ -1,3 +1,5 @@
+using DivCo.Training.Config;
+
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>
@@ -13,15 +15,17 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     public static FolderLayout Read(FolderTree root, DatasetRequest request)
     {
         var reader = new LayoutReader(root, request);
-        return new FolderLayout(
-            request.Kind switch
-            {
-                DatasetKind.ImagePairs => [reader.FindPairs()],
-                DatasetKind.ImageDomains => reader.FindDomains(),
-                _ => reader.FindClasses(),
-            }
-        );
+        return request switch
+        {
+            { Kind: DatasetKind.ImagePairs } => new([reader.FindPairs()]),
+            { Kind: DatasetKind.ImageDomains } => new(reader.FindDomains()),
+            { Labels: { } labels } => reader.FindLabelled(labels),
+            _ => new(reader.FindClasses()),
+        };
     }
+
+    /// <summary>Null unless <c>dataset.labels</c> decides the labels.</summary>
+    public TableLabels? Labels { get; init; }
 
     public IEnumerable<ImageFile> Files => Parts.SelectMany(part => part.Files);
 }
@@ -69,6 +73,23 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         return request.Split == Split.Train ? training : FindTestClasses([.. training.Select(part => part.Name)]);
     }
 
+    /// <summary>Finds the images of the split in all its subfolders, and labels them by a table.</summary>
+    public FolderLayout FindLabelled(LabelSource labels)
+    {
+        var split = FindSplit(request.Split)
+            ?? throw Missing($"{root.Path} has no folder named test or val with test images; create one.");
+        ThrowIfUnreadable(split);
+        var layout = TableLayout.Read(
+            root,
+            labels,
+            [.. split.Images, .. ClassFoldersIn(split).SelectMany(ImagesOf)],
+            PlaceOf(split)
+        );
+        return layout.Parts.Count > 0
+            ? layout
+            : throw Missing($"{split.Path} has no images that dataset.labels: {labels.Table} labels.");
+    }
+
     /// <summary>Finds files that hold both images side by side, or folders A and B whose files have the same names.</summary>
     public FolderPart FindPairs()
     {
@@ -93,7 +114,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
     private static string[] NamesOf(Split split) => split == Split.Train ? _trainNames : _testNames;
 
-    private static bool IsSplit(FolderTree folder) =>
+    public static bool IsSplit(FolderTree folder) =>
         _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
 
     private static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Any());
@@ -143,7 +164,12 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     private List<FolderPart> ClassesIn(FolderTree split)
     {
         ThrowIfUnreadable(split);
-        List<FolderPart> classes = [.. ClassFoldersIn(split).Select(folder => CreatePart(folder.Name, folder))];
+        List<FolderPart> classes =
+        [
+            .. ClassFoldersIn(split)
+                .OrderBy(folder => folder.Name, ClassName.Order)
+                .Select(folder => CreatePart(folder.Name, folder)),
+        ];
         return classes.Count == 0 && split.Images.Any() ? [CreatePart(root.Name, split, [.. split.Images])] : classes;
     }
 
@@ -199,12 +225,13 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     /// <exception cref="DatasetException">The folder can't be read, has no images, or would mix training and test images.</exception>
     private List<string> ImagesOf(FolderTree folder)
     {
-        List<FolderTree> folders = request.Subfolders ? [.. folder.WithSubfolders()] : [folder];
+        List<FolderTree> folders =
+            request.Subfolders || request.Labels is not null ? [.. folder.WithSubfolders()] : [folder];
         folders.ForEach(ThrowIfUnreadable);
         if (folders.Skip(1).FirstOrDefault(inner => IsSplit(inner) && HoldsImages(inner)) is { } split)
         {
             throw Refusal(
-                $"{split.Path} is named like a split, but dataset.subfolders would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."
+                $"{split.Path} is named like a split, but dataset.{(request.Labels is null ? "subfolders" : "labels")} would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."
             );
         }
 

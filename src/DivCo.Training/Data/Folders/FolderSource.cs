@@ -42,13 +42,30 @@ internal sealed class FolderSource : CachedSource
         var kind = request.Kind ?? DatasetKind.LabelledImages;
         var isPairs = kind == DatasetKind.ImagePairs;
         _form = ImageForm.For(request, crop: false) with { IsSideBySide = isPairs && _files[0].Target is null };
-        Description = new(kind, isPairs ? [] : [.. _training.Parts.Select(part => part.Name)], _form.Formats);
+        var (names, table) = (_training.Parts.Select(part => part.Name).ToList(), _layout.Labels);
+        if (table is not null && _layout.Parts.Select(part => part.Name).Except(names).ToList() is [_, ..] strangers)
+        {
+            throw new DatasetException(
+                $"dataset.labels: only test images have the classes {CountText.List(strangers)}; add training images, or remove these rows."
+            );
+        }
+
+        Description = new(
+            kind,
+            isPairs || table?.Vectors is not null ? [] : names,
+            _form.Formats,
+            table?.Attributes,
+            table?.Vectors
+        );
     }
 
     public override PackDescription Description { get; }
 
     public override string Fingerprint =>
-        _fingerprint ??= Hash(Stamps) + (_training == _layout ? "" : Hash(Stamp([.. _training.Files])));
+        _fingerprint ??=
+            Hash(Stamps)
+            + (_training == _layout ? "" : Hash(Stamp([.. _training.Files])))
+            + $"{_layout.Labels?.Sha256}{_training.Labels?.Sha256}";
 
     public override string Title =>
         $"{_root.Path}, {Request.Split.ToString().ToLowerInvariant()}, {DatasetKinds.TaskOf(Description.Kind)}, {_form}"
@@ -58,7 +75,8 @@ internal sealed class FolderSource : CachedSource
             false => ", crop: none",
             null => "",
         }
-        + (Request.Subfolders ? ", with subfolders" : "");
+        + (Request.Subfolders ? ", with subfolders" : "")
+        + (Request.Labels is null ? "" : $", {Request.Labels}");
 
     public override long Bytes =>
         _bytes ??= _form.Size is { } size
@@ -75,6 +93,11 @@ internal sealed class FolderSource : CachedSource
         var test = FindLayout(Split.Test);
         return report with
         {
+            Labels = _layout.Labels?.Origin,
+            Doubt =
+                Description.Kind == DatasetKind.LabelledImages && _layout.Labels is null
+                    ? TableLayout.DoubtFolders(_root, _layout)
+                    : null,
             HeldBack = test?.Files.Count() ?? 0,
             LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
         };
@@ -117,12 +140,13 @@ internal sealed class FolderSource : CachedSource
         var stamps = Stamps;
         var form = _form with { Crop = Request.Crop ?? DifferInSize(journal) };
         var labels = Description.Names.Index().ToDictionary(name => name.Item, name => name.Index);
-        int[] labelOfFile =
-        [
-            .. _layout.Parts.SelectMany(part =>
-                Enumerable.Repeat(labels.GetValueOrDefault(part.Name), part.Files.Count)
-            ),
-        ];
+        var labelOfFile = _layout.Labels?.OfFiles
+            ??
+            [
+                .. _layout.Parts.SelectMany(part =>
+                    Enumerable.Repeat(labels.GetValueOrDefault(part.Name), part.Files.Count)
+                ),
+            ];
 
         var (images, skipped) = (new List<ScannedImage>(_files.Length), new List<SkippedFile>());
         var perCore = form.Size is null ? 2 : 16; // images of their original size may be large
@@ -254,7 +278,7 @@ internal sealed class FolderSource : CachedSource
         Dictionary<string, int> labels
     )
     {
-        var counts = images.CountBy(image => image.Row.Label).ToDictionary();
+        var counts = images.CountBy(image => Description.Vectors is null ? image.Row.Label : 0).ToDictionary();
         var report = new FolderReport(
             [
                 .. _layout.Parts.Select(part =>
@@ -283,7 +307,7 @@ internal sealed class FolderSource : CachedSource
         {
             DatasetKind.ImagePairs => form.IsSideBySide ? "pairs" : "pairs of files",
             DatasetKind.ImageDomains => "domains",
-            _ => "classes",
+            _ => $"classes{_layout.Labels?.Sha256}",
         };
         return new SourceFacts(
             Identify(kind, usable, images),

@@ -14,13 +14,25 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
         return $"{Count} {noun} {Reason}: {string.Join(", ", Examples)}";
     }
 
+    /// <param name="places">All that is ignored.</param>
+    /// <param name="count">Null if each place counts once.</param>
+    internal static IgnoredFiles Create(string what, string reason, List<string> places, int? count = null) =>
+        new(
+            count ?? places.Count,
+            what,
+            reason,
+            places.Count > MostExamples ? [.. places.Take(MostExamples), "..."] : places
+        );
+
     /// <summary>Counts the files and subfolders of a data set's folder that neither training nor evaluation uses.</summary>
     /// <param name="layouts">The images that training and evaluation use.</param>
     internal static IReadOnlyList<IgnoredFiles> Find(FolderTree root, params IEnumerable<FolderLayout> layouts)
     {
         var taken = new HashSet<string>();
         var entered = new HashSet<string> { root.Path };
-        foreach (var path in layouts.SelectMany(layout => layout.Files).SelectMany(file => file.Paths))
+        var tables = layouts.Select(layout => layout.Labels).OfType<TableLabels>().ToList();
+        var used = layouts.SelectMany(layout => layout.Files).SelectMany(file => file.Paths);
+        foreach (var path in used.Concat(tables.SelectMany(table => table.Seen)))
         {
             taken.Add(path);
             var folder = Path.GetDirectoryName(path)!;
@@ -35,12 +47,8 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             .. from found in Below(root, taken, entered)
             group found by (found.What, found.Reason) into alike
             let places = alike.Select(found => Path.GetRelativePath(root.Path, found.Path)).ToList()
-            select new IgnoredFiles(
-                alike.Sum(found => found.Count),
-                alike.Key.What,
-                alike.Key.Reason,
-                places.Count > MostExamples ? [.. places.Take(MostExamples), "..."] : places
-            ),
+            select Create(alike.Key.What, alike.Key.Reason, places, alike.Sum(found => found.Count)),
+            .. tables.SelectMany(table => table.LeftOut).DistinctBy(files => $"{files}"),
         ];
     }
 

@@ -25,10 +25,14 @@ internal static class ImageFolder
 
     /// <summary>Returns the shape of a condition, [classes] or [C, H, W], without reading the images.</summary>
     /// <inheritdoc cref="Find"/>
-    public static long[] ConditionShape(DatasetRequest request) =>
-        request.Kind == DatasetKind.ImagePairs
-            ? request.ImageSize.Shape(request.InputChannels)
-            : [Find(request).Description.Names.Count];
+    public static (long[] Shape, bool HasAttributes) DescribeCondition(DatasetRequest request)
+    {
+        var labels = request.Kind == DatasetKind.ImagePairs ? null : Find(request).Description;
+        return (
+            labels is null ? request.ImageSize.Shape(request.InputChannels) : [labels.ElementNames.Count],
+            labels?.Attributes is not null
+        );
+    }
 
     private static string RootOf(DatasetRequest request)
     {
@@ -100,6 +104,12 @@ public sealed record FolderReport(
 
     /// <summary>Number of files that should hold two images side by side, but are not wider than high.</summary>
     public int Narrow { get; init; }
+
+    /// <summary>The table and the columns that the labels come from. Null if the folders are the classes.</summary>
+    public string? Labels { get; init; }
+
+    /// <summary>A warning if the folders that became classes may only store images. Otherwise null.</summary>
+    public string? Doubt { get; init; }
 
     /// <summary>Number of test images.</summary>
     public int HeldBack { get; init; }

@@ -9,8 +9,6 @@ internal sealed class DataPack : IImageSource
     private const string Train = "train.pack",
         Test = "test.pack";
 
-    private const int MaxNameLength = 255;
-
     private readonly string _root;
     private readonly DatasetRequest _request;
     private readonly Pack _pack;
@@ -36,8 +34,12 @@ internal sealed class DataPack : IImageSource
 
         (_root, _request, _pack) = (root, request, Map(isFolder ? path : root));
         _training = isTest ? Map(Path.Combine(root, Train)).Index : _pack.Index;
-        var (names, parts) = (_training.Description.Names, _training.Description.Parts);
-        if (!names.SequenceEqual(Description.Names) || !parts.SequenceEqual(Description.Parts))
+        var (names, parts) = (_training.Description.ElementNames, _training.Description.Parts);
+        if (
+            !names.SequenceEqual(Description.ElementNames)
+            || _training.Description.Names.Count != Description.Names.Count
+            || !parts.SequenceEqual(Description.Parts)
+        )
         {
             throw Refusal(
                 path,
@@ -92,9 +94,9 @@ internal sealed class DataPack : IImageSource
     public PackedImages Open()
     {
         var (rows, sha256) = (_pack.Index.Rows, _pack.Index.Sha256);
-        var counts = rows.CountBy(row => row.Label).ToDictionary();
+        var counts = rows.CountBy(row => Description.Vectors is null ? row.Label : 0).ToDictionary();
         var named = Description
-            .Names.DefaultIfEmpty("pairs")
+            .Names.DefaultIfEmpty(Description.Vectors is null ? "pairs" : "the pack")
             .Index()
             .Where(name => counts.ContainsKey(name.Index))
             .ToList();
@@ -149,8 +151,9 @@ internal sealed class DataPack : IImageSource
         {
             _ when labels == 0 || (labels < Description.Names.Count && !mayLack) =>
                 $"has images of {labels} classes or domains, but needs some for each of its names",
-            _ when Description.Names.Any(name => name.Length is 0 or > MaxNameLength || name.Any(char.IsControl)) =>
-                $"has a name that can't be shown; use 1 to {MaxNameLength} characters, without control characters",
+            _ when ClassName.FindFault(Description.ElementNames, Description.Attributes is not null) is { } fault =>
+                fault,
+            _ when _request.Labels is not null => "has its own labels; remove dataset.labels",
             _ when kind != (_request.Kind ?? DatasetKind.LabelledImages) => $"is for task {DatasetKinds.TaskOf(kind)}",
             _ => null,
         };

@@ -14,7 +14,7 @@ namespace DivCo.Training.Data.Packs;
 /// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>
 internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Digest Sha256)
 {
-    private const int MaxDescriptionBytes = 64 << 20;
+    private const int MaxDescriptionBytes = 256 << 20;
 
     private static readonly ulong _magic = BitConverter.ToUInt64("DIVCOPK1"u8);
     private static readonly JsonSerializerOptions _json = new(JsonSerializerOptions.Strict)
@@ -55,7 +55,7 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
             var isValid =
                 row is { Height: > 0 and <= ImageLimits.MaxSide, Width: > 0 and <= ImageLimits.MaxSide }
                 && description.BytesOf(row.Size) <= ImageLimits.MaxSampleBytes
-                && (uint)row.Label < Math.Max(1, description.Names.Count);
+                && (uint)row.Label < Math.Max(1, description.Vectors?.Count ?? description.Names.Count);
             offset +=
                 isValid && row.Offset == offset
                     ? description.BytesOf(row.Size)
@@ -135,7 +135,7 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
 }
 
 /// <summary>The row of a sample in a pack's index, with the same layout as in the file. A sample is one image, or the two images of a pair.</summary>
-/// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>.</param>
+/// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>, or of its vector.</param>
 /// <param name="Checksum">CRC-32 of the sample. Unlike the SHA-256, it's cheap enough to check at every read.</param>
 internal readonly record struct PackRow(long Offset, int Height, int Width, int Label, uint Checksum, Digest Sha256)
 {
@@ -149,16 +149,22 @@ internal readonly record struct PackRow(long Offset, int Height, int Width, int 
 }
 
 /// <summary>The meaning of a pack's samples.</summary>
-/// <param name="Names">Names of the classes or domains. Empty for pairs.</param>
+/// <param name="Names">Names of the classes or domains. Empty for pairs, and with attributes.</param>
 /// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
-/// <param name="Attributes">Names of the elements of each sample's label vector. Null if there are no label vectors.</param>
+/// <param name="Attributes">Names of the elements of the vectors. Null if labels are no vectors.</param>
+/// <param name="Vectors">The different vectors of attributes, the most common first. Null without attributes.</param>
 internal sealed record PackDescription(
     DatasetKind Kind,
     IReadOnlyList<string> Names,
     IReadOnlyList<PixelFormat> Parts,
-    IReadOnlyList<string>? Attributes = null
+    IReadOnlyList<string>? Attributes = null,
+    IReadOnlyList<float[]>? Vectors = null
 )
 {
+    /// <summary>Names of the elements of a condition: the attributes, or the classes.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string> ElementNames => Attributes ?? Names;
+
     /// <summary>Returns the description of 8-bit images.</summary>
     public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
         new(kind, names, [.. Enumerable.Repeat(new PixelFormat(channels, PixelFormat.Bytes), CountParts(kind))]);
@@ -171,15 +177,16 @@ internal sealed record PackDescription(
         {
             _ when Parts.Count != CountParts(Kind) || Parts.Any(part => part is null) =>
                 $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
-            { Attributes: not null } => "has label vectors (attributes), which this version of divco can't read",
+            { Kind: DatasetKind.LabelledImages, Names.Count: 0, Attributes.Count: > 0, Vectors.Count: > 0 }
+                when Vectors.All(vector =>
+                    vector?.Length == Attributes.Count && Array.TrueForAll(vector, float.IsFinite)
+                ) => null,
+            not { Attributes: null, Vectors: null } =>
+                "has attributes or vectors that don't fit; they need kind classes, no names, and a finite number in each vector for each attribute",
             { Kind: DatasetKind.LabelledImages, Names.Count: 0 }
             or { Kind: DatasetKind.ImagePairs, Names.Count: > 0 }
             or { Kind: DatasetKind.ImageDomains, Names.Count: not 2 } =>
                 $"has {Names.Count} names; classes need at least one, domains two, and pairs none",
-
-            // Names of classes become names of files.
-            _ when Names.Any(name => name is null or "." or ".." || name.AsSpan().ContainsAny('/', '\0'))
-                    || Names.Distinct().Count() < Names.Count => "has names that occur twice or can't name a file",
             _ => null,
         };
 

@@ -140,7 +140,9 @@ internal sealed class PackedImages(
 
         public override string Sha256 => images.Facts.Sha256;
 
-        public override IReadOnlyList<string> ClassNames => images.Index.Description.Names;
+        public override IReadOnlyList<string> ClassNames => images.Index.Description.ElementNames;
+
+        public override IReadOnlyList<float[]>? Vectors => images.Index.Description.Vectors;
 
         private protected override PackedImages Packed => images;
 

@@ -38,7 +38,9 @@ internal abstract class ClassifierData(Dataset dataset)
     public abstract void Copy(int index, Span<float> chw);
 
     public static ClassifierData Create(Dataset dataset) =>
-        dataset is LabelledImages { Classes: > 1 } labelled ? new ByClass(labelled) : new ByTurn(dataset);
+        dataset is LabelledImages { Classes: > 1, Vectors: null } labelled
+            ? new ByClass(labelled)
+            : new ByTurn(dataset);
 
     private void CopyScaled(Action<float[]> copy, Span<float> chw)
     {

@@ -73,11 +73,10 @@ internal sealed class EnergyDistance
     /// <summary>Compares the samples of each class with training images of that class.</summary>
     private static List<Comparison> OfClasses(LabelledImages images, IReadOnlyList<int> conditions)
     {
-        var ofClass = Enumerable.Range(0, images.Count).ToLookup(images.Label);
         return
         [
             .. from row in Enumerable.Range(0, conditions.Count)
-            let indices = ofClass[conditions[row]].ToArray()
+            let indices = images.FindImages(conditions[row], least: 10)
             where indices.Length > 0
             let real = Read(images, indices.Length, (index, chw) => images.CopyImage(indices[index], chw))
             let spread = MeanDistance(real)

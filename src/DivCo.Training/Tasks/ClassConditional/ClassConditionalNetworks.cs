@@ -17,7 +17,7 @@ internal interface IGenerator
     IReadOnlyList<DropoutLayer> Dropouts => [];
 
     /// <param name="latents">[rows, latent dim].</param>
-    /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
     /// <returns>Images [rows, C, H, W] in [-1, 1].</returns>
     Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -42,7 +42,7 @@ internal interface IDiscriminator
 
     /// <summary>Runs the discriminator on a batch of images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
-    /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
     DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
@@ -77,10 +77,16 @@ internal sealed class ClassConditionalNetworks : IDisposable
         var model = config.Model;
         Generator = model.Generator is { } generator
             ? new ExportedGenerator(generator, model, dataset.ConditionShape, device)
-            : new Generator(model, dataset.Conditions);
+            : new Generator(model, (int)dataset.ConditionShape[0]);
         Discriminator = model.Discriminator is { } discriminator
             ? new ExportedDiscriminator(discriminator, model, dataset.ConditionShape, device, config.R1 > 0)
-            : new Discriminator(model, dataset.Conditions);
+            : new Discriminator(model, (int)dataset.ConditionShape[0]);
+        if (dataset is LabelledImages { Vectors: not null })
+        {
+            (Generator as ExportedGenerator)?.Network.RequireVectors("generator");
+            (Discriminator as ExportedDiscriminator)?.Network.RequireVectors("discriminator");
+        }
+
         Encoder =
             terms.Contrast is not null && model.Encoder is { } encoder
                 ? new ExportedEncoder(encoder, model, device)

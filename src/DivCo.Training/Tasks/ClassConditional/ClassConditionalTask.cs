@@ -37,7 +37,19 @@ internal sealed class ClassConditionalTask : GanTask
     {
         (_config, _dataset) = (config, dataset);
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
-        _sampler = new ShardedSampler(config.Seed, dataset.Count, config.BatchSize);
+        _sampler = new ShardedSampler(config.Seed, dataset.Count, config.BatchSize)
+        {
+            Classes =
+                config.Dataset.Balance && dataset is LabelledImages labelled
+                    ?
+                    [
+                        .. Enumerable
+                            .Range(0, labelled.Count)
+                            .GroupBy(labelled.Label)
+                            .Select(images => images.ToArray()),
+                    ]
+                    : null,
+        };
         _terms = new DiversityTerms(config);
         _latents = new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode);
         _networks = new ClassConditionalNetworks(config, _terms, dataset, device, type ?? float32);
@@ -64,6 +76,12 @@ internal sealed class ClassConditionalTask : GanTask
     public override IReadOnlyList<FlatTensors> Generating => [_networks.GeneratorParameters];
 
     public override int Conditions => _dataset.Conditions;
+
+    /// <summary>Of vectors of attributes, pictures show the most common ones.</summary>
+    public override IReadOnlyList<int> PictureConditions =>
+        HasAttributes ? [.. Enumerable.Range(0, Math.Min(Conditions, LargestPicture))] : base.PictureConditions;
+
+    public override bool HasAttributes => _dataset is LabelledImages { Vectors: not null };
 
     public override int LatentDim => _config.Model.LatentDim;
 

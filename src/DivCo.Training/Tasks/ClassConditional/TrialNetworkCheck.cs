@@ -18,7 +18,7 @@ public static class TrialNetworkCheck
     /// <exception cref="System.Runtime.InteropServices.ExternalException">The device has failed, or is out of memory.</exception>
     public static IReadOnlyList<string> Run(TrainingConfig config, string? dataRoot, ComputeDevice? device = null)
     {
-        var (model, condition) = (config.Model, DatasetCatalog.ConditionShape(config, dataRoot));
+        var (model, (condition, hasAttributes)) = (config.Model, DatasetCatalog.DescribeCondition(config, dataRoot));
         var (hasOneRow, hasR1) = (config.BatchSize == config.DataShards, config.R1 > 0);
         var place = (device ?? ComputeDevice.Cpu).WithPrecision(config.Precision);
         using var terms = new DiversityTerms(config);
@@ -63,6 +63,11 @@ public static class TrialNetworkCheck
             try
             {
                 var network = open(file);
+                if (hasAttributes)
+                {
+                    network.RequireVectors(name);
+                }
+
                 if (getsOneRow)
                 {
                     NetworkCheck.RunOneRow(file);

@@ -24,6 +24,7 @@ internal sealed class ExportedNetwork
     private readonly Lazy<jit.CompilationUnit> _functions;
     private readonly Func<Arguments, Tensor>[] _arguments;
     private InputForm _form = InputForm.AsGiven;
+    private bool _takesClassNumbers;
 
     /// <summary>Builds the network from an archive.</summary>
     /// <param name="prefix">Name of the network in checkpoints.</param>
@@ -111,6 +112,7 @@ internal sealed class ExportedNetwork
             if (spec.UserInput is not null)
             {
                 var place = input++;
+                _takesClassNumbers |= IsClassNumber(spec.UserInput.Arg);
                 return IsClassNumber(spec.UserInput.Arg)
                     ? call => call.Inputs[place].argmax(1)
                     : call => call.Inputs[place];
@@ -268,6 +270,19 @@ internal sealed class ExportedNetwork
         }
 
         return outputs;
+    }
+
+    /// <summary>Checks that the network sees whole vectors of attributes. One that takes class numbers would only see the largest attribute.</summary>
+    /// <param name="name">The network's field below <c>model</c>.</param>
+    /// <exception cref="TrainingConfigException">The network takes class numbers.</exception>
+    public void RequireVectors(string name)
+    {
+        if (_takesClassNumbers)
+        {
+            throw new TrainingConfigException(
+                $"trial.model.{name}: the network takes class numbers, but the images have attributes; make it take floats [rows, attributes], for example with nn.Linear instead of nn.Embedding."
+            );
+        }
     }
 
     /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>

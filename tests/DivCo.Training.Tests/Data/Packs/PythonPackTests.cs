@@ -130,7 +130,7 @@ public sealed class PythonPackTests : IDisposable
                 ("range", [good], {"range": (5, 5)}),
                 ("inputs ends after 1", [good, good], {"inputs": [good]}),
                 ("[8, 4]", [good], {"inputs": [good[:, :4]]}),
-                ("a/b", [good], {"classes": ["a/b"]}),
+                ("attributes", [good], {"attributes": [[1, 2]], "names": ["age"]}),
                 ("cat", [good], {"classes": ["cat"], "names": ["dog"]}),
                 ("two", [good], {"domains": ["A"]}),
                 ("inputs and classes", [good], {"inputs": [good], "classes": [0]}),
