@@ -69,7 +69,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
                     },
                     WithDeadline()
                 )
-            ).Trials.Where(trial => trial.HasRank),
+            ).Trials.Where(trial => trial.HasRank && !trial.Deleted),
         ];
 
     /// <summary>

@@ -98,9 +98,13 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.StartOver,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
-            new Command("delete", "Delete a sweep that has ended, with all its results. Asks for confirmation.")
+            new Command(
+                "delete",
+                "Delete a sweep or trial that has ended, or the checkpoints of all but the best trials. Asks for confirmation."
+            )
             {
-                Arguments.Sweep,
+                Arguments.SweepOrTrial,
+                DeleteCommand.KeepTop,
                 Arguments.Yes,
                 Arguments.Results,
                 Arguments.ServerPath,
@@ -281,6 +285,7 @@ internal static class CommandTree
                 ValidateCommand.Preview,
                 Arguments.OneDevice,
                 Arguments.Workers,
+                Arguments.Results,
             }.WithAction(invoke, ValidateCommand.RunAsync),
             new Command("plan", "Estimate the cost of a sweep: wall time, device hours, memory and disk space.")
             {

@@ -32,13 +32,14 @@ public static partial class Deletion
             OldCheckpoint => new(true, "the keep rules dropped it, and a later checkpoint is durable"),
             SweepEntry file when IsOfSweep(Path.GetRelativePath(file.Sweep, file.Path)) => new(
                 true,
-                "a user deletes its sweep"
+                "a user deletes its sweep or trial"
             ),
             StoredUpload { IsNeeded: true } => new(false, "a sweep uses it, or is about to"),
             StoredUpload upload when Path.GetFileName(Path.GetDirectoryName(upload.Path)) == ".uploads" => new(
                 true,
                 "no sweep uses it"
             ),
+            UnusedSource => new(true, "the trials that started from it have finished"),
             CachedPack { HasSource: true } => new(true, "its source files can make it again"),
             CachedPack or WorkingFile when request.Path.EndsWith(".pack", StringComparison.Ordinal) => new(
                 false,
@@ -67,7 +68,7 @@ public static partial class Deletion
 #pragma warning disable RS0030
         switch (request)
         {
-            case OldCheckpoint:
+            case OldCheckpoint or UnusedSource:
                 // Rename the folder first, so that nobody sees a partly deleted checkpoint, even after a crash.
                 var renamed = Path.Combine(Path.GetDirectoryName(request.Path)!, $"{Prefix}{Guid.NewGuid():N}");
                 Directory.Move(request.Path, renamed);
@@ -100,8 +101,10 @@ public static partial class Deletion
               | (spec\.yaml | sweep\.json | trials\.csv | optuna\.log | history\.parquet | decisions\.jsonl) (\.next | \.deleting | \.old-\d+)?
               | datasets (/(places | [0-9a-f]{16})\.json (\.[0-9a-f]{32})?)?
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
+              | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
               | trials (/\d+ (/replaced-e\d+)? (
                     /(metrics\.jsonl | parameters\.json) (\.next)?
+                  | /deleted
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png (\.tmp)?)?
                   | /checkpoints (
@@ -142,13 +145,16 @@ public sealed record StoredUpload(string Path, bool IsNeeded) : DeletionRequest(
 /// <summary>A folder with a random name that divco created for work in progress.</summary>
 public sealed record WorkingFolder(string Path) : DeletionRequest(Path);
 
-/// <summary>A file or an empty folder of a sweep that a user deletes.</summary>
+/// <summary>A file or an empty folder of a sweep or trial that a user deletes.</summary>
 /// <param name="Sweep">The sweep's folder.</param>
 public sealed record SweepEntry(string Sweep, string Path) : DeletionRequest(Path);
 
+/// <summary>A sweep's copy of a checkpoint, after all trials that started from it have finished or were deleted.</summary>
+public sealed record UnusedSource(string Path) : DeletionRequest(Path);
+
 /// <summary>A checkpoint that a sweep has dropped.</summary>
 /// <param name="Later">The newest checkpoint that the trial keeps, after all its bytes were verified on disk. Null if that failed.</param>
-/// <param name="IsKept">True if the sweep lists the checkpoint again, or if another trial will start from it.</param>
+/// <param name="IsKept">True if the sweep lists the checkpoint again.</param>
 public sealed record OldCheckpoint(string Path, TrainedState Own, TrainedState? Later, bool IsKept)
     : DeletionRequest(Path)
 {

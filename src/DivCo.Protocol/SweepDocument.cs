@@ -50,7 +50,7 @@ public static partial class SweepDocument
     }
 
     /// <summary>Returns the values of a written file by their paths, such as spec.trial.steps.</summary>
-    private static Dictionary<string, string> ListFields(string file)
+    internal static Dictionary<string, string> ListFields(string file)
     {
         Dictionary<string, string> fields = [];
         List<string> path = [];

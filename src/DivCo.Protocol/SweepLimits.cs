@@ -20,4 +20,7 @@ public static class SweepLimits
     public const int MaxWorkers = 1_024;
     public const int MaxParameters = 64;
     public const int MaxValues = 1_000;
+
+    /// <summary>Number of trials that one call may delete, so that the call doesn't time out.</summary>
+    public const int MaxDeleted = 100;
 }

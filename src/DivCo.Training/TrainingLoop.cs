@@ -198,7 +198,9 @@ public static class TrainingLoop
     {
         var state = run.Replica.State;
         var found = FindCheckpoints(run);
-        var isDue = state is { Next: 0, Step: > 0 } && state.Step % run.Replica.Config.CheckpointEvery == 0;
+
+        // A state without losses is the one from which the trial starts.
+        var isDue = state is { Next: 0, Losses.Count: > 0 } && state.Step % run.Replica.Config.CheckpointEvery == 0;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = state.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < state.Step));
@@ -236,7 +238,7 @@ public static class TrainingLoop
             try
             {
                 var checkpoint = run.Checkpoints.Find(name, run.TrialHash);
-                if (checkpoint.Manifest.StateSha256 != run.Origin && checkpoint.Manifest.Step <= run.Replica.Step)
+                if (checkpoint.Manifest.Step <= run.Replica.Step)
                 {
                     found.Add(checkpoint);
                 }

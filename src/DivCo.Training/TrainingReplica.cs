@@ -137,6 +137,15 @@ public sealed class TrainingReplica : IDisposable
         Recent.Replace([]);
     }
 
+    /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
+    /// <exception cref="CheckpointException">The checkpoint can't be read. The replica must be discarded.</exception>
+    /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
+    public string StartFrom(SourceCheckpoint source)
+    {
+        Reset();
+        return source.CopyTo(_state);
+    }
+
     /// <summary>
     /// Writes <see cref="StateBytes"/> bytes, directly from the tensors, in pieces: the two files of a checkpoint's tensors, then the newest losses
     /// and reports. The replica must not change before the method returns.

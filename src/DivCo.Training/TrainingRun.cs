@@ -49,11 +49,6 @@ public sealed record TrainingRun
     /// </summary>
     public string? Trial { get; init; }
 
-    /// <summary>
-    /// SHA-256 of another trial's state from which this trial started. Its copy isn't one of this trial's checkpoints. Empty if there is none.
-    /// </summary>
-    public string Origin { get; init; } = "";
-
     /// <summary>Blocks rank 0 while its output can't be written.</summary>
     public OutputGate Output { get; init; } = new();
 

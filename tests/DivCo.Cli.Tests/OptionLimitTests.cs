@@ -184,6 +184,9 @@ public sealed class OptionLimitTests : IDisposable
             "extend --hours" => Field("limits.max_hours"),
             "extend --trial-hours" => Field("limits.max_trial_hours"),
             "extend --priority" => Field("resources.priority"),
+            "delete --keep-top" => Call(SweepLimits.MaxTrials, keep =>
+                Assert.Empty(DeleteCommand.SelectAllButBest(new Sweep { Status = new() }, keep))
+            ),
             "add --steps" => Field("trial.steps"),
             "add --seeds" => Call(1000, AddSeeds),
             "run --port" or "board --port" => Call(65_535, port => Assert.Equal(System.Net.IPEndPoint.MaxPort, port)),

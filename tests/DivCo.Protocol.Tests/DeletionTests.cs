@@ -70,6 +70,42 @@ public sealed class DeletionTests : IDisposable
         Assert.False(Directory.Exists(Path.Combine(_root, "s/trials/1")));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Deleting_a_trial_counts_what_it_deletes_and_keeps_everything_else(bool onlyCheckpoints)
+    {
+        string[] others =
+        [
+            Create("elsewhere/step-000010-e1/weights.safetensors"),
+            Create("s/sources/10-abc/weights.safetensors"),
+            Create("s/trials/0/checkpoints/step-000010-e1/mine.onnx"),
+            Create("s/trials/10/checkpoints/step-000010-e1/weights.safetensors"),
+        ];
+        string[] checkpoints =
+        [
+            Create("s/trials/0/checkpoints/step-000010-e1/weights.safetensors"),
+            Create("s/trials/1/replaced-e2/checkpoints/step-000010-e1/manifest.json"),
+        ];
+        string[] history = [Create("s/trials/0/metrics.jsonl"), Create("s/trials/1/samples/step-000010.png")];
+        string[] gone = onlyCheckpoints ? checkpoints : [.. checkpoints, .. history];
+        Array.ForEach(gone, file => File.WriteAllText(file, "12345"));
+        Directory.CreateSymbolicLink(Path.Combine(_root, "s/trials/1/checkpoints"), Path.Combine(_root, "elsewhere"));
+        var folder = new SweepFolder(Path.Combine(_root, "s"));
+        var request = new DeleteTrialsRequest { Trials = { 0, 1 }, OnlyCheckpoints = onlyCheckpoints };
+
+        Assert.Equal(5 * gone.Length, folder.DeleteTrials(new(request) { DryRun = true }).Bytes);
+        Assert.False(folder.IsDeleted(0));
+        Assert.Equal([others[2]], folder.DeleteTrials(request).KeptFiles);
+        Assert.Equal((true, true, false), (folder.IsDeleted(0), folder.IsDeleted(1), folder.IsDeleted(10)));
+        Assert.All([.. others, .. checkpoints, .. history], (string file) =>
+            Assert.Equal(!gone.Contains(file), File.Exists(file))
+        );
+
+        folder.BeginDeletion();
+        Assert.Equal([others[2]], folder.EndDeletion());
+    }
+
     [Fact]
     public async Task A_sweep_takes_only_an_empty_folder_or_its_own()
     {

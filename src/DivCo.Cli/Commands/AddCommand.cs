@@ -30,7 +30,7 @@ internal static class AddCommand
     public static readonly Option<string?> From = new("--from")
     {
         Description =
-            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its parameters except those given",
+            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be any fields",
         HelpName = "index",
         Validators =
         {
@@ -118,7 +118,15 @@ internal static class AddCommand
             new() { Id = request.Id, WithoutTrials = true },
             ClusterConnection.WithDeadline(cancel)
         );
-        var spec = SweepExtension.Narrow(sweep.Spec, request.Parameters);
+        var from = request.HasFrom
+            ? await connection.Sweeps.GetTrialAsync(
+                new() { Id = $"{request.Id}/{request.From}" },
+                ClusterConnection.WithDeadline(cancel)
+            )
+            : null;
+        var spec = from is null
+            ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
+            : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
         var sent =
             SweepSpecRules.Check(spec).Count > 0
                 ? spec

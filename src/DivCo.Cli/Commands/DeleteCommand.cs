@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
@@ -10,43 +9,147 @@ using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco delete</c>: deletes a sweep and all its results after confirmation.</summary>
+/// <summary><c>divco delete</c>: after confirmation, deletes a sweep, a trial, or the checkpoints of all but the best trials.</summary>
 internal static class DeleteCommand
 {
+    private const string NameServer = "name its address with --server";
+
+    public static readonly Option<int> KeepTop = Arguments.Count(
+        "--keep-top",
+        "Delete only checkpoints: those of all trials that have ended, except this many of the best",
+        SweepLimits.MaxTrials,
+        0
+    );
+
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var id = arguments.GetValue(Arguments.Sweep)!;
+        var (id, keep) = (arguments.GetValue(Arguments.SweepOrTrial)!, arguments.GetValue(KeepTop));
+        var isTrial = TrialId.TryParse(id, out var trial);
+        if (isTrial && keep > 0)
+        {
+            throw new CommandException(ExitCode.Usage, $"--keep-top needs a sweep, such as {trial.Sweep}, not a trial");
+        }
+
         using var connection = SweepCommands.Connect(arguments);
         var sweep = await connection.Sweeps.GetAsync(
-            new GetSweepRequest { Id = id },
+            new GetSweepRequest { Id = isTrial ? trial.Sweep : id },
             ClusterConnection.WithDeadline(cancel)
         );
-        if (!arguments.GetValue(Arguments.Yes) && !IsConfirmed(sweep, terminal))
+        if (isTrial || keep > 0)
         {
-            terminal.WriteInfo($"{id} was not deleted");
+            var trials = isTrial ? [FindEnded(sweep, id)] : SelectAllButBest(sweep, keep);
+            return await DeleteTrialsAsync(connection, sweep, trials, arguments, terminal, cancel);
+        }
+
+        var what =
+            $"{id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
+        if (!IsConfirmed(what, arguments, terminal))
+        {
             return ExitCode.Ok;
         }
 
         var kept = connection.Folder is { } results
             ? await DeleteFolderAsync(sweep, results, arguments, terminal, cancel)
             : await DeleteAsync(connection, id, cancel);
+        return Report(new { id, deleted = true }, $"{id} was deleted", kept, terminal);
+    }
+
+    /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>
+    internal static List<Trial> SelectAllButBest(Sweep sweep, int keep) =>
+        [
+            .. sweep
+                .Status.Trials.Where(trial => trial.State.HasEnded() && trial.Checkpoint is not null)
+                .OrderBy(trial => trial.HasRank ? trial.Rank : int.MaxValue)
+                .Skip(keep)
+                .OrderBy(trial => TrialId.Parse(trial.Id).Index),
+        ];
+
+    private static Trial FindEnded(Sweep sweep, string id) =>
+        sweep.Status.Trials.FirstOrDefault(trial => trial.Id == id) switch
+        {
+            null => throw new CommandException(ExitCode.NotFound, $"there is no trial {id}"),
+            var trial when trial.State.HasEnded() => trial,
+            var trial => throw new CommandException(
+                ExitCode.Failed,
+                $"{id} is {Display.Format(trial.State)}; stop it first, then delete it"
+            ),
+        };
+
+    private static async Task<ExitCode> DeleteTrialsAsync(
+        ClusterConnection connection,
+        Sweep sweep,
+        List<Trial> trials,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var onlyCheckpoints = arguments.GetValue(KeepTop) > 0;
+        var indices = trials.ConvertAll(trial => TrialId.Parse(trial.Id).Index);
+        var unfinished = trials.Count(trial => trial.State != State.Succeeded);
+        var what = onlyCheckpoints
+            ? $"the checkpoints of {Display.Count(trials.Count, "trial")} of {sweep.Id}"
+            : $"{trials[0].Id} with its checkpoints, pictures and history";
+        what += $", which frees up to {CountText.FormatBytes((await SendAsync(isDryRun: true)).Bytes)}";
+        what += unfinished > 0 ? $" ({Display.Count(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
+        if (trials.Count > 0 && !IsConfirmed(what, arguments, terminal))
+        {
+            return ExitCode.Ok;
+        }
+
+        // Without a server, no run may start meanwhile. On a full disk, none can, and the lock may fail.
+        if (connection.Folder is { } results)
+        {
+            await LeftoverServers.WaitForExitAsync(results, NameServer, terminal.WriteInfo, cancel);
+        }
+
+        using var locked = connection.Folder is { } path && HasRoom(path) ? new ResultsFolder(path) : null;
+        var deleted = await SendAsync(isDryRun: false);
+        var result = new
+        {
+            id = sweep.Id,
+            deleted_trials = indices,
+            bytes = deleted.Bytes,
+        };
+        return Report(result, $"deleted {what}", deleted.KeptFiles, terminal);
+
+        async Task<DeleteTrialsResponse> SendAsync(bool isDryRun)
+        {
+            var sum = new DeleteTrialsResponse();
+            foreach (var some in indices.Chunk(SweepLimits.MaxDeleted))
+            {
+                var request = new DeleteTrialsRequest
+                {
+                    Id = sweep.Id,
+                    Trials = { some },
+                    OnlyCheckpoints = onlyCheckpoints,
+                    DryRun = isDryRun,
+                };
+                var answer = connection.IsFolder
+                    ? new SweepFolder(sweep.Status.Results).DeleteTrials(request)
+                    : await connection.Sweeps.DeleteTrialsAsync(request, ClusterConnection.WithDeadline(cancel));
+                sum.Bytes += answer.Bytes;
+                sum.KeptFiles.AddRange(answer.KeptFiles);
+            }
+
+            return sum;
+        }
+    }
+
+    /// <param name="kept">The files that stay.</param>
+    private static ExitCode Report(object json, string text, IReadOnlyList<string> kept, Terminal terminal)
+    {
         if (kept.Count > 0)
         {
             var named = string.Join(", ", kept.Take(5).Select(Display.FormatPath));
             terminal.WriteInfo($"kept, because divco didn't write them: {named}{(kept.Count > 5 ? ", ..." : "")}");
         }
 
-        if (terminal.Json)
-        {
-            terminal.WriteJson(new JsonObject { ["id"] = id, ["deleted"] = true });
-        }
-        else
-        {
-            terminal.Out.WriteLine($"{id} was deleted");
-        }
-
+        terminal.WriteResult(json, text);
         return ExitCode.Ok;
     }
+
+    private static bool HasRoom(string results) => DiskRoom.Has(results, 16 * DiskRoom.ForServer);
 
     /// <returns>The files that stay in the sweep's folder.</returns>
     private static async Task<IReadOnlyList<string>> DeleteAsync(
@@ -61,20 +164,29 @@ internal static class DeleteCommand
             )
         ).KeptFiles;
 
-    private static bool IsConfirmed(Sweep sweep, Terminal terminal)
+    private static bool IsConfirmed(string what, ParseResult arguments, Terminal terminal)
     {
+        if (arguments.GetValue(Arguments.Yes))
+        {
+            return true;
+        }
+
         if (Console.IsInputRedirected)
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"can't ask for confirmation, because standard input is not a terminal; to delete {sweep.Id}, add --yes"
+                $"can't ask for confirmation, because standard input is not a terminal; to delete {what}, add --yes"
             );
         }
 
-        terminal.Error.Write(
-            $"delete {sweep.Id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}? [y/N] "
-        );
-        return Console.ReadLine()?.Trim().ToLowerInvariant() is "y" or "yes";
+        terminal.Error.Write($"delete {what}? [y/N] ");
+        var isConfirmed = Console.ReadLine()?.Trim().ToLowerInvariant() is "y" or "yes";
+        if (!isConfirmed)
+        {
+            terminal.WriteInfo("nothing was deleted");
+        }
+
+        return isConfirmed;
     }
 
     /// <summary>Deletes a sweep from a results folder that no server uses.</summary>
@@ -87,9 +199,9 @@ internal static class DeleteCommand
         CancellationToken cancel
     )
     {
-        await LeftoverServers.WaitForExitAsync(results, "name its address with --server", terminal.WriteInfo, cancel);
+        await LeftoverServers.WaitForExitAsync(results, NameServer, terminal.WriteInfo, cancel);
         var files = new SweepFolder(sweep.Status.Results);
-        if (!DiskRoom.Has(results, 16 * DiskRoom.ForServer))
+        if (!HasRoom(results))
         {
             // No server can start on a full disk, so free the space first.
             files.BeginDeletion();

@@ -80,14 +80,17 @@ internal static class RunCommand
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
 
         // 3. Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
+        IReadOnlyList<Sweep> earlier;
         using (var connection = new ClusterConnection(servers.Addresses[0], Credentials.None))
         {
-            await new ExclusiveSweep(connection, servers, id, terminal).StartAsync(
+            var exclusive = new ExclusiveSweep(connection, servers, id, terminal);
+            await exclusive.StartAsync(
                 spec,
                 cancel,
                 arguments.GetValue(Arguments.Inexact),
                 arguments.GetValue(Arguments.Fresh)
             );
+            earlier = exclusive.Earlier;
             await ShowBoardAsync(connection.Address, $"sweeps/{id}", terminal, cancel);
         }
 
@@ -109,6 +112,7 @@ internal static class RunCommand
                 ServerGroup.OutageTimeout,
                 TimeProvider.System
             ).FollowAsync(giveUp.Token);
+            revisions = ChangedFile.WatchAsync(revisions, earlier, terminal.WriteInfo);
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
             if (decisions.Unanswered is { } trial && !cancel.IsCancellationRequested)

@@ -29,6 +29,13 @@ internal static class VerifyCommand
             return ExitCode.Usage;
         }
 
+        if (spec.Trial is { HasStartFrom: true } trial)
+        {
+            terminal.WriteRemark($"the runs start at step 0, not from {trial.StartFrom}");
+            trial.ClearStartFrom();
+            trial.ClearOrigin();
+        }
+
         var counts = arguments.GetValue(VerifyArguments.Workers) is { Length: > 0 } given
             ? given
             : VerifyPlan.DefaultWorkerCounts(spec);

@@ -14,6 +14,9 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
 {
     private const int Attempts = 4;
 
+    /// <summary>The sweeps that the results folder had before this one was submitted.</summary>
+    public IReadOnlyList<Sweep> Earlier { get; private set; } = [];
+
     /// <summary>
     /// Stops all other sweeps, and submits the sweep of this run. If the sweep was stopped or failed in an earlier run, resumes it.
     /// </summary>
@@ -45,7 +48,8 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
 
     private async Task TryStartAsync(SweepSpec spec, bool inexact, bool fresh, CancellationToken cancel)
     {
-        foreach (var other in await connection.ListSweepsAsync(cancel))
+        Earlier = await connection.ListSweepsAsync(cancel);
+        foreach (var other in Earlier)
         {
             if (other.Id != id && !other.HasEnded())
             {

@@ -14,6 +14,8 @@ namespace DivCo.Cluster.Results;
 /// </summary>
 public sealed class ResultsReader(string folder) : CallInvoker
 {
+    internal const string DeletedRemark = "has no checkpoints any more, because a user deleted them";
+
     private const int MaxPage = 1000;
 
     /// <summary>Cache of sweeps by id, with the modification time of their files. An open browser page requests the sweeps every second.</summary>
@@ -90,6 +92,13 @@ public sealed class ResultsReader(string folder) : CallInvoker
         CallOptions options
     ) => throw NeedsServer();
 
+    /// <summary>Returns a sweep without its trials. Null if the folder has none with this id.</summary>
+    internal Sweep? FindSweep(string id) => Ids(folder).Contains(id) ? GetSweep(id, withTrials: false) : null;
+
+    /// <summary>Returns the checkpoints of a trial, oldest first, even if sweep.json doesn't list the trial yet.</summary>
+    internal IReadOnlyList<Checkpoint> ListCheckpoints(TrialId id) =>
+        [.. CheckpointEntry.ToHistory(FindCheckpoints(id).Intact).Select(GetFiles(id).Describe)];
+
     /// <summary>Reads a sweep. If its file can't be read, returns a failed sweep with the reason, so that the other sweeps are still shown.</summary>
     private Sweep ReadOrExplain(string id)
     {
@@ -157,6 +166,15 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private Sweep GetSweep(string id, bool withTrials)
     {
         var sweep = Read(id).Clone();
+        if (TrialId.TryParse(sweep.Status.Best, out var best) && IsDeleted(best))
+        {
+            // A deletion without a server doesn't change sweep.json.
+            var next = sweep
+                .Status.Trials.Where(trial => trial.HasRank && !IsDeleted(TrialId.Parse(trial.Id)))
+                .MinBy(trial => trial.Rank);
+            (sweep.Status.Best, sweep.Status.BestValue) = (next?.Id ?? "", next?.Value ?? 0);
+        }
+
         sweep.Status.Trials.Clear();
         sweep.Status.Trials.AddRange(withTrials ? Read(id).Status.Trials.Select(WithNewestCheckpoint) : []);
         return sweep;
@@ -166,11 +184,14 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private Trial WithNewestCheckpoint(Trial written)
     {
         var id = TrialId.Parse(written.Id);
-        var found = FindCheckpoints(id);
+        var (found, isDeleted) = (FindCheckpoints(id), IsDeleted(id));
         var newest = CheckpointEntry.ToHistory(found.Intact).LastOrDefault();
         return new Trial(written)
         {
             Checkpoint = newest is null ? null : GetFiles(id).Describe(newest),
+            Deleted = isDeleted,
+            Sample = isDeleted ? "" : written.Sample,
+            Remark = isDeleted ? DeletedRemark : written.Remark,
             Step = Math.Max(written.Step, newest?.Step ?? 0),
             Reason = written.Reason.EndsWith(found.Warning, StringComparison.Ordinal)
                 ? written.Reason
@@ -178,17 +199,16 @@ public sealed class ResultsReader(string folder) : CallInvoker
         };
     }
 
-    private IReadOnlyList<Checkpoint> ListCheckpoints(string trialId)
-    {
-        var files = GetFiles(trialId);
-        return [.. CheckpointEntry.ToHistory(FindCheckpoints(TrialId.Parse(trialId)).Intact).Select(files.Describe)];
-    }
+    private IReadOnlyList<Checkpoint> ListCheckpoints(string trialId) =>
+        ListCheckpoints(TrialId.Parse(Find(trialId).Id));
+
+    private bool IsDeleted(TrialId id) => new SweepFolder(Path.Combine(folder, id.Sweep)).IsDeleted(id.Index);
 
     /// <summary>Reads the manifests of a trial's checkpoints. The weights are verified by the command that loads them.</summary>
     private FoundCheckpoints FindCheckpoints(TrialId id)
     {
         var checkpoints = new CheckpointFolder(GetFolders(id).Checkpoints);
-        return FoundCheckpoints.Read(checkpoints.ListNames(), known: [], name =>
+        return FoundCheckpoints.Read(IsDeleted(id) ? [] : checkpoints.ListNames(), known: [], name =>
             CheckpointEntry.From(checkpoints.Find(name, trialHash: null))
         );
     }

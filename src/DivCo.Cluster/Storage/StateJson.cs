@@ -98,6 +98,9 @@ public sealed class ResourcesConverter() : MessageConverter<Resources>(Resources
 public sealed class AddTrialsRequestConverter() : MessageConverter<AddTrialsRequest>(AddTrialsRequest.Parser);
 
 [RegisterConverter]
+public sealed class DeleteTrialsRequestConverter() : MessageConverter<DeleteTrialsRequest>(DeleteTrialsRequest.Parser);
+
+[RegisterConverter]
 public sealed class LimitsConverter() : MessageConverter<Limits>(Limits.Parser);
 
 [RegisterConverter]

@@ -5,13 +5,18 @@ using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>Cleanup of one sweep's checkpoint folders. Finds checkpoints that the sweep doesn't list, and deletes those that it has dropped.</summary>
+/// <summary>
+/// Cleanup of one sweep's checkpoint folders. Finds checkpoints that the sweep doesn't list, and deletes those that it has dropped. A checkpoint
+/// that another trial starts from is first linked into <see cref="SweepFolder.Sources"/>, so no deletion has to wait for that trial.
+/// </summary>
 internal sealed class CheckpointCleanup(string sweep, ServerOptions options, TimeProvider time, ILogger log)
 {
     /// <summary>Time that the sweep waits for a deletion. Verifying a large checkpoint takes longer, and continues in the background.</summary>
     private static readonly TimeSpan _wait = TimeSpan.FromMilliseconds(500);
 
     private Task<List<DroppedCheckpoint>>? _deletion;
+
+    private CheckpointFolder Sources => new(new SweepFolder(options.GetSweepFolder(sweep)).Sources);
 
     /// <summary>Returns the facts from which <see cref="Deletion"/> decides about a dropped checkpoint.</summary>
     /// <param name="later">The trial's newest kept checkpoint, if it's intact on disk. Otherwise null.</param>
@@ -26,7 +31,6 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
             dropped.ToTrainedState(),
             later?.ToTrainedState(),
             IsKept: state.Trials[trial].Checkpoints.Any(kept => kept.Name == dropped.Name)
-                || state.IsOrigin(new DroppedCheckpoint(trial, dropped.Name))
         );
 
     /// <summary>
@@ -47,20 +51,37 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
     public Task<bool> IsIntact(CoordinatorState state, int trial, string name) =>
         Task.Run(() => Read(state, trial, name, verifies: true) is not null);
 
-    /// <summary>Verifies the checkpoint from which a new trial would start. Returns why it can't be used, or null if it can.</summary>
-    public async Task<string?> Check(CoordinatorState state, TrialOrigin origin) =>
-        !await IsIntact(state, origin.Trial, origin.Checkpoint)
+    /// <summary>Verifies and keeps the checkpoint from which a new trial would start. Returns why it can't be used, or null if it can.</summary>
+    public async Task<string?> CheckAndKeep(CoordinatorState state, TrialOrigin origin) =>
+        !await IsIntact(state, origin.Trial, origin.Checkpoint) || !await Keep(origin)
             ? $"{origin.Checkpoint} of trial {origin.Trial} is gone or damaged; train it again with divco resume {sweep}/{origin.Trial}, or choose an earlier checkpoint with --from {origin.Trial}@STEP; "
                 + $"the trial has kept the steps {string.Join(", ", state.Trials[origin.Trial].Checkpoints.Select(entry => entry.Step))}"
             : null;
 
+    /// <inheritdoc cref="CheckpointFolder.TryKeep"/>
+    public Task<bool> Keep(string checkpoint, string origin) => Task.Run(() => Sources.TryKeep(checkpoint, origin));
+
+    /// <inheritdoc cref="CheckpointFolder.TryKeep"/>
+    public Task<bool> Keep(TrialOrigin origin) =>
+        Keep(Path.Combine(GetFolder(origin.Trial).Root, origin.Checkpoint), origin.Format());
+
+    /// <summary>Deletes the sources of these trials, unless a trial may still start from them.</summary>
+    public Task ReleaseSources(CoordinatorState state, IEnumerable<int> trials) =>
+        Task.Run(() =>
+        {
+            foreach (var origin in state.FindUnusedSources(trials))
+            {
+                Deletion.Delete(new UnusedSource(Path.Combine(Sources.Root, origin)));
+            }
+        });
+
     /// <summary>
     /// Deletes the dropped checkpoints that <see cref="Deletion"/> allows, and leaves the others on disk. Returns the state without
-    /// both. If the file system reports an error, or another trial will start from a checkpoint, a later call tries again.
+    /// both. If the file system reports an error, a later call tries again.
     /// </summary>
     public async Task<CoordinatorState> Delete(CoordinatorState state)
     {
-        if (_deletion is null && state.CheckpointsToDelete.All(state.IsOrigin))
+        if (_deletion is null && state.CheckpointsToDelete.Count == 0)
         {
             return state;
         }
@@ -79,7 +100,7 @@ internal sealed class CheckpointCleanup(string sweep, ServerOptions options, Tim
     private List<DroppedCheckpoint> DeleteAll(CoordinatorState state)
     {
         List<DroppedCheckpoint> done = [];
-        foreach (var ofTrial in state.CheckpointsToDelete.Where(one => !state.IsOrigin(one)).GroupBy(one => one.Trial))
+        foreach (var ofTrial in state.CheckpointsToDelete.GroupBy(one => one.Trial))
         {
             var newest = state.Trials[ofTrial.Key].Checkpoints.LastOrDefault();
             var later = newest is null ? null : Read(state, ofTrial.Key, newest.Name, verifies: true);

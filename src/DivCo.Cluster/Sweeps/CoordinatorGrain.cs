@@ -59,6 +59,7 @@ internal sealed class CoordinatorGrain(
             await Obstacle.TryWrite(DeleteResults, log);
         }
 
+        await Obstacle.TryWrite(() => NoteDeleted(Enumerable.Range(0, State.Trials.Count)), log);
         log.LogInformation("{Sweep} is coordinated by this server", Id);
         _meter.Record(before: null, State);
         if (!State.IsAtRest())
@@ -76,7 +77,14 @@ internal sealed class CoordinatorGrain(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
 
-    public async Task<string?> Submit(SweepSpec spec, string? trace, string? submitter, bool fresh, string? team)
+    public async Task<string?> Submit(
+        SweepSpec spec,
+        string? trace,
+        string? submitter,
+        bool fresh,
+        string? team,
+        string? source
+    )
     {
         if (State.Spec is not null)
         {
@@ -95,12 +103,18 @@ internal sealed class CoordinatorGrain(
             return refusal;
         }
 
+        if (source is not null && !await _removal.Keep(source, spec.Trial.Origin))
+        {
+            return $"{source}, from which {Id} starts, was deleted just now";
+        }
+
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
         try
         {
             await _record.CatchUp(CatchUp);
+            var found = SweepPlan.MarkDeleted(State, await FindDeleted(Enumerable.Range(0, State.Trials.Count)));
             await Start(
-                SweepPlan.Submit(State, spec, time.GetUtcNow(), trace) with
+                SweepPlan.Submit(found, spec, time.GetUtcNow(), trace) with
                 {
                     SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
                     Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
@@ -153,7 +167,7 @@ internal sealed class CoordinatorGrain(
     public async Task<SweepChange> Add(AddTrialsRequest request)
     {
         var added = State.Spec is null ? null : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
-        return added?.Origin is { } origin && await _removal.Check(State, origin) is { } refusal
+        return added?.Origin is { } origin && await _removal.CheckAndKeep(State, origin) is { } refusal
             ? new SweepChange(null, refusal)
             : await Change(null, state => SweepExtension.AddTrials(state, request));
     }
@@ -178,6 +192,29 @@ internal sealed class CoordinatorGrain(
     {
         await _files.Flush();
         return State.Spec is not null;
+    }
+
+    public async Task<SweepChange> DeleteTrials(DeleteTrialsRequest request)
+    {
+        if (request.Trials.Any(index => index < 0 || index >= State.Trials.Count))
+        {
+            return new SweepChange(null, $"no such trial; {Id} has trials 0 to {State.Trials.Count - 1}");
+        }
+
+        if (
+            request.Trials.Select(index => State.Trials[index]).FirstOrDefault(trial => !trial.Phase.HasEnded()) is
+            { } live
+        )
+        {
+            return new SweepChange(null, $"{Id}/{live.Index} hasn't ended; stop it first, then delete it");
+        }
+
+        await _files.Flush();
+        var folder = Folder;
+        var deleted = await Task.Run(() => folder.DeleteTrials(request));
+        await NoteDeleted(request.Trials);
+        _files.Update(_reader.GetLastKnown, State.IsAtRest());
+        return new SweepChange(new Sweep { Id = Id }) { KeptFiles = [.. deleted.KeptFiles], Bytes = deleted.Bytes };
     }
 
     public Task Notify(int trial)
@@ -211,6 +248,24 @@ internal sealed class CoordinatorGrain(
         }
 
         return await Task.Run(folder.EndDeletion);
+    }
+
+    /// <summary>Returns those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>
+    private Task<List<int>> FindDeleted(IEnumerable<int> trials)
+    {
+        var (folder, state) = (Folder, State);
+        return Task.Run(() =>
+            trials.Distinct().Where(index => !state.Trials[index].IsDeleted && folder.IsDeleted(index)).ToList()
+        );
+    }
+
+    private async Task NoteDeleted(IEnumerable<int> trials)
+    {
+        if (await FindDeleted(trials) is { Count: > 0 } deleted)
+        {
+            await Write(SweepPlan.MarkDeleted(State, deleted));
+            await _removal.ReleaseSources(State, deleted);
+        }
     }
 
     /// <summary>Adds the decisions that only the sweep's folder has to a record that is missing or old.</summary>
@@ -251,12 +306,21 @@ internal sealed class CoordinatorGrain(
                     _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial))
                 );
                 var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
-                foreach (var ended in reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList())
+                var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();
+                foreach (var index in ended)
                 {
-                    known = SweepPlan.AddUnlisted(known, ended, await _removal.FindUnlisted(known, ended));
+                    known = SweepPlan.AddUnlisted(known, index, await _removal.FindUnlisted(known, index));
                 }
 
-                await Write(SweepPlan.Next(known, _onDisk), known);
+                // Keep the sources of new trials before any later decision can drop them. If one is gone, its trial reports that.
+                var next = SweepPlan.Next(known, _onDisk);
+                for (var index = known.Trials.Count; index < next.Trials.Count; index++)
+                {
+                    await (next.Trials[index].Origin is { } origin ? _removal.Keep(origin) : Task.CompletedTask);
+                }
+
+                await Write(next, known);
+                await (ended.Count > 0 ? _removal.ReleaseSources(State, ended) : Task.CompletedTask);
                 await Write(await _removal.Delete(State));
             }
 

@@ -184,7 +184,7 @@ public sealed record TrialRecord
     /// <summary>Total training time of the trial, without the period that began at <see cref="TrainingSince"/>.</summary>
     public TimeSpan TrainingTime { get; init; }
 
-    /// <summary>Another trial's checkpoint from which this trial started. Null if it started at step 0.</summary>
+    /// <summary>The checkpoint of another trial of this sweep from which this trial started. Null if there is none.</summary>
     public TrialOrigin? Origin { get; init; }
 
     /// <summary>
@@ -195,6 +195,9 @@ public sealed record TrialRecord
 
     /// <summary>Number of times that the trial was queued again after a failure.</summary>
     public int Retries { get; init; }
+
+    /// <summary>True if a user has deleted the trial or its checkpoints. Its values still count, but it never trains again.</summary>
+    public bool IsDeleted { get; init; }
 
     /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>
     [JsonIgnore]
@@ -211,24 +214,40 @@ internal static class SweepPhases
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>
-        state.Spec is null || (state.Phase.HasEnded() && state.CheckpointsToDelete.All(state.IsOrigin));
+        state.Spec is null || (state.Phase.HasEnded() && state.CheckpointsToDelete.Count == 0);
 
-    /// <summary>Returns true if this checkpoint can't be deleted yet, because another trial will start from it.</summary>
-    public static bool IsOrigin(this CoordinatorState state, DroppedCheckpoint toDelete) =>
-        state
-            .RequestedTrials.Select(wanted => wanted.Origin)
-            .Concat(state.Live().Where(trial => trial.Checkpoints.Count == 0).Select(trial => trial.Origin))
-            .Any(origin => origin?.Trial == toDelete.Trial && origin.Checkpoint == toDelete.Name);
+    /// <summary>
+    /// Returns the origins of these trials that no trial needs any more. An unfinished trial needs its origin even if it has
+    /// checkpoints, because a user may start it over. The sweep's own origin stays for trials that users add later.
+    /// </summary>
+    public static IEnumerable<string> FindUnusedSources(this CoordinatorState state, IEnumerable<int> trials)
+    {
+        var needed = state
+            .Trials.Where(trial => !IsFinished(trial))
+            .Select(trial => trial.Origin)
+            .Concat(state.RequestedTrials.Select(wanted => wanted.Origin))
+            .Select(origin => origin?.Format())
+            .Append(state.Spec!.Trial.Origin);
+        return trials
+            .Select(index => state.Trials[index].Origin?.Format())
+            .OfType<string>()
+            .Where(origin => !needed.Contains(origin));
+
+        static bool IsFinished(TrialRecord trial) =>
+            trial
+                is { IsDeleted: true }
+                    or { Phase: TrialPhase.Succeeded }
+                    or { Phase: TrialPhase.Stopped, Halt: TrialHalt.Stop, Checkpoints.Count: > 0 };
+    }
 
     /// <summary>Returns true if a trial waits for a decision that no user has made yet.</summary>
     public static bool NeedsDecision(this CoordinatorState state, TrialRecord trial) =>
         trial is { Phase: TrialPhase.Queued, Stop: false }
         && trial.Report.Conflict switch
         {
-            TrialConflict.None => false,
             TrialConflict.NotExact => !state.Inexact && !trial.MayStartOver,
             TrialConflict.Unusable => !trial.MayStartOver,
-            _ => true,
+            _ => false,
         };
 
     public static bool HasEnded(this SweepPhase phase) =>

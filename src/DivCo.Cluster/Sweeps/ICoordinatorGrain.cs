@@ -12,13 +12,15 @@ public interface ICoordinatorGrain : ISweepReports
     /// <param name="submitter">Name of the caller.</param>
     /// <param name="fresh">True to train every trial, even if it could reuse the results of an earlier one.</param>
     /// <param name="team">Team of the caller. Null if the caller has none.</param>
+    /// <param name="source">Path of the checkpoint that a new sweep starts from. Null if there is none.</param>
     /// <returns>The reason why the sweep can't have this id. Null if it was accepted.</returns>
     Task<string?> Submit(
         SweepSpec spec,
         string? trace = null,
         string? submitter = null,
         bool fresh = false,
-        string? team = null
+        string? team = null,
+        string? source = null
     );
 
     /// <summary>Returns the sweep. Null if it doesn't exist. This method only reads, so it doesn't wait for a decision in progress.</summary>
@@ -49,6 +51,9 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Deletes a sweep that has ended, and its results. The sweep's id can't be used again.</summary>
     Task<SweepChange> Delete();
 
+    /// <summary>Deletes the results or only the checkpoints of trials that have ended.</summary>
+    Task<SweepChange> DeleteTrials(DeleteTrialsRequest request);
+
     /// <summary>Continues the sweep with a changed spec.</summary>
     /// <param name="spec">A complete and valid spec. Null to keep the current one.</param>
     /// <param name="moreTrials">Number of trials to add to limits.max_trials.</param>
@@ -78,4 +83,7 @@ public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
 {
     /// <summary>Files that stay in the folder of a deleted sweep, because divco didn't write them.</summary>
     public IReadOnlyList<string> KeptFiles { get; init; } = [];
+
+    /// <summary>Size of the files of deleted trials.</summary>
+    public long Bytes { get; init; }
 }

@@ -166,7 +166,8 @@ internal static class SweepExtension
             .Fields.Keys.Except(searched)
             .Select(path => new Violation(
                 path,
-                $"isn't searched by this sweep, so a trial with another value couldn't be compared; searched parameters: {string.Join(", ", searched.Order(StringComparer.Ordinal).DefaultIfEmpty("none"))}"
+                $"isn't searched by this sweep, so a trial with another value couldn't be compared; searched parameters: {string.Join(", ", searched.Order(StringComparer.Ordinal).DefaultIfEmpty("none"))}; "
+                    + "a trial that continues another one with --from may change any field"
             ))
             .Concat(SweepSpecRules.Check(Narrow(state.Spec, given.Fields)));
     }
@@ -190,8 +191,13 @@ internal static class SweepExtension
     public static (CoordinatorState? State, string? Refusal) AddTrials(CoordinatorState state, AddTrialsRequest request)
     {
         var (given, seeds) = (new Struct { Fields = { request.Parameters } }, Math.Max(1, request.Seeds));
+        if (request.HasSteps)
+        {
+            given.Fields["steps"] = Value.ForNumber(request.Steps);
+        }
+
         var (origin, missing) = request.HasFrom
-            ? FindOrigin(state, request)
+            ? FindOrigin(state, request, given)
             : (
                 null,
                 request.HasSteps
@@ -203,7 +209,7 @@ internal static class SweepExtension
                 SweepPlan.FindResumeRefusal(state, null)
                 ?? missing
                 ?? (origin is null ? FindMissingValue(state, given) : null)
-                ?? Join(Check(state, given).Concat(origin is null ? [] : CheckFixed(state, given)))
+                ?? Join(origin is null ? Check(state, given) : Check(state, given, origin))
                 ?? CheckTrialLimit(state, state.Spec!, seeds)
                 ?? CheckFailureLimit(state, state.Spec!)
             ) is
@@ -211,11 +217,6 @@ internal static class SweepExtension
         )
         {
             return (null, refusal);
-        }
-
-        if (request.HasSteps)
-        {
-            given.Fields["steps"] = Value.ForNumber(request.Steps);
         }
 
         var wanted = Enumerable
@@ -245,7 +246,11 @@ internal static class SweepExtension
     }
 
     /// <summary>Returns the checkpoint that a new trial will start from, or the reason for refusing it.</summary>
-    private static (TrialOrigin? Origin, string? Refusal) FindOrigin(CoordinatorState state, AddTrialsRequest request)
+    private static (TrialOrigin? Origin, string? Refusal) FindOrigin(
+        CoordinatorState state,
+        AddTrialsRequest request,
+        Struct given
+    )
     {
         if (request.From < 0 || request.From >= state.Trials.Count)
         {
@@ -253,7 +258,7 @@ internal static class SweepExtension
         }
 
         var trial = state.Trials[request.From];
-        var steps = request.HasSteps ? request.Steps : SweepPlan.GetLastStep(state.Spec!, trial);
+        var steps = given.Fields.GetValueOrDefault("steps")?.NumberValue ?? SweepPlan.GetLastStep(state.Spec!, trial);
         var checkpoint = request.HasFromStep
             ? trial.Checkpoints.LastOrDefault(entry => entry.Step == request.FromStep)
             : trial.Checkpoints.LastOrDefault();
@@ -267,17 +272,12 @@ internal static class SweepExtension
                     null,
                     $"--steps: {steps} must be greater than {checkpoint.Step}, the step at which the new trial starts"
                 )
-            : (SweepPlan.CreateOrigin(state, trial, checkpoint), null);
+            : (SweepPlan.CreateOrigin(trial, checkpoint), null);
     }
 
-    /// <summary>Finds parameters that a user can't set for a trial that starts from a checkpoint.</summary>
-    private static IEnumerable<Violation> CheckFixed(CoordinatorState state, Struct given) =>
-        from path in given.Fields.Keys
-        where state.Spec!.Parameters.ContainsKey(path) && !TrialFields.Get(path).MayChange
-        select new Violation(
-            path,
-            $"affects the shape of the networks or the data, so a trial that starts from a checkpoint can't change it; such a trial can change {string.Join(", ", TrialFields.All.Where(field => field.MayChange).Select(field => field.Path))}"
-        );
+    /// <summary>Finds errors in the values of a trial that starts from a checkpoint. Such a trial may change any field.</summary>
+    private static IEnumerable<Violation> Check(CoordinatorState state, Struct given, TrialOrigin origin) =>
+        SweepSpecRules.Check(StartFields.Vary(state.Spec!, state.Trials[origin.Trial].Parameters.Fields, given.Fields));
 
     /// <summary>Returns another seed for an added trial. It has only 53 bits, because parameter values are stored as doubles.</summary>
     private static ulong DeriveSeed(ulong seed, int number) =>

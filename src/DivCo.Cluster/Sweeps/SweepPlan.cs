@@ -163,7 +163,6 @@ internal static class SweepPlan
             FirstEpoch = trial.FirstEpoch,
             MayStartOver = trial.MayStartOver,
             Inexact = state.Inexact,
-            Origin = trial.Origin,
             MaxConcurrent = state.Spec.Limits.MaxConcurrent,
             // Population-based training compares trials while they train, and starts them from
             // each other's checkpoints. So its trials can't reuse results of earlier trials.
@@ -176,14 +175,29 @@ internal static class SweepPlan
         };
     }
 
-    public static TrialOrigin CreateOrigin(CoordinatorState state, TrialRecord trial, CheckpointEntry checkpoint) =>
-        new(
-            trial.Index,
-            checkpoint.Name,
-            checkpoint.Step,
-            TrialHash.Of(Resolve(state.Spec!, trial)),
-            checkpoint.StateSha256
-        );
+    public static TrialOrigin CreateOrigin(TrialRecord trial, CheckpointEntry checkpoint) =>
+        new(trial.Index, checkpoint.Name, checkpoint.Step, checkpoint.StateSha256);
+
+    /// <summary>Takes note of trials that a user has deleted. Unfinished ones count as stopped early, so that the sweep can succeed without them.</summary>
+    public static CoordinatorState MarkDeleted(CoordinatorState state, IEnumerable<int> trials)
+    {
+        return state with
+        {
+            Trials = TrialList.From(state.Trials).With([.. trials.Select(index => Mark(state.Trials[index]))]),
+        };
+
+        static TrialRecord Mark(TrialRecord trial)
+        {
+            var deleted = trial with { IsDeleted = true, Checkpoints = [] };
+            return trial switch
+            {
+                // Only a deletion without a server can hit such a trial, if sweep.json was out of date.
+                _ when trial.Phase.IsLive() => trial with { Stop = true },
+                { Phase: TrialPhase.Succeeded } or { HasDiverged: true } or { Halt: TrialHalt.Time } => deleted,
+                _ => deleted with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop },
+            };
+        }
+    }
 
     /// <summary>
     /// Makes the sweep's next decisions. Resumes or creates trials until enough of them are running, and ends the sweep when nothing is left to do.
@@ -377,6 +391,11 @@ internal static class SweepPlan
         if (index is { } one)
         {
             var trial = state.Trials[one];
+            if (trial.IsDeleted)
+            {
+                return $"the checkpoints of trial {one} were deleted; to train its settings again, use divco add";
+            }
+
             if (TimeLimits.IsOver(state, trial))
             {
                 return $"trial {one} has reached limits.max_trial_hours ({limits.MaxTrialHours}); to raise the limit, run divco extend SWEEP --trial-hours {Math.Ceiling(limits.MaxTrialHours * 2)}";
@@ -448,17 +467,19 @@ internal static class SweepPlan
         };
     }
 
-    /// <summary>Queues the trial for another run, which starts from its last checkpoint.</summary>
+    /// <summary>Queues the trial for another run, which starts from its last checkpoint. A deleted trial stays as it is.</summary>
     public static TrialRecord Queue(TrialRecord trial, string reason) =>
-        trial with
-        {
-            Run = trial.Run + 1,
-            Stop = false,
-            Halt = TrialHalt.None,
-            Phase = TrialPhase.Queued,
-            Reason = reason,
-            Report = trial.Report with { Conflict = TrialConflict.None },
-        };
+        trial.IsDeleted
+            ? trial
+            : trial with
+            {
+                Run = trial.Run + 1,
+                Stop = false,
+                Halt = TrialHalt.None,
+                Phase = TrialPhase.Queued,
+                Reason = reason,
+                Report = trial.Report with { Conflict = TrialConflict.None },
+            };
 
     /// <summary>
     /// Returns the trial's complete spec. It combines the settings that all trials share with the
@@ -474,7 +495,7 @@ internal static class SweepPlan
         var resolved = SweepDefaults.Resolve(spec, trial.Parameters.Fields);
         if (trial.Origin is { } origin)
         {
-            resolved.Origin = origin.StateSha256;
+            resolved.Origin = origin.Format();
         }
 
         return resolved;
@@ -492,6 +513,7 @@ internal static class SweepPlan
         || before.Report.Epoch != after.Report.Epoch
         || before.LastCheckedStep != after.LastCheckedStep
         || before.Halt != after.Halt
+        || before.IsDeleted != after.IsDeleted
         || before.Collapse != after.Collapse
         || before.MayStartOver != after.MayStartOver
         || before.Report.Conflict != after.Report.Conflict

@@ -18,6 +18,9 @@ public interface ITrialReports : ILeaseHolder
     /// </summary>
     Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint);
 
+    /// <summary>Records which tensors a worker has taken from the trial's source, so that users see it.</summary>
+    Task ReportStart(string taken);
+
     /// <summary>Records why a worker is about to end its server's process.</summary>
     Task ReportCrash(string cause);
 }

@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Trials;
 /// The checkpoint from which a trial continues if no worker has a newer state, or the reason why the trial can't continue. The trial's
 /// folder decides this, because its record may be missing or old. The functions are pure; <see cref="CheckpointScan"/> reads the folder.
 /// </summary>
-/// <param name="Checkpoint">Null if the trial starts at step 0.</param>
+/// <param name="Checkpoint">Null if the trial starts at step 0, or from its source.</param>
 internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
 {
     private const string StartOver = "to train it again from step 0 and set its checkpoints aside, use --fresh";
@@ -86,19 +86,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
 
         if (newest is null)
         {
-            return order.Origin is { } origin
-                ? Wait(
-                    TrialConflict.NoOrigin,
-                    $"{origin.Checkpoint} of trial {origin.Trial}, from which this trial starts, is gone or damaged; "
-                        + $"stop this trial and add one from another checkpoint: divco add SWEEP --from {origin.Trial}@STEP"
-                )
-                : new ResumePoint(Checkpoint: null);
-        }
-
-        // A trial that starts from another one's checkpoint can't go further back, so --fresh can only mean that checkpoint.
-        if (newest.IsBorrowed && state.FirstEpoch > 0)
-        {
-            return new ResumePoint(newest);
+            return new ResumePoint(Checkpoint: null);
         }
 
         return order.Inexact || newest.Arithmetic == CheckpointManifest.CurrentArithmetic
@@ -150,7 +138,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
 
     public QuorumSource ToSource(TrialOrder order) =>
         Checkpoint is null
-            ? QuorumSource.Beginning
+            ? QuorumSource.StartOf(order.Trial)
             : QuorumSource.FromCheckpoint(Checkpoint, Tasks.UpdatesPerStep(order.Trial));
 
     /// <summary>Describes the training that a new start would repeat, although a user might still recover it. Null if there is none.</summary>
@@ -192,7 +180,4 @@ public enum TrialConflict
 
     /// <summary>The checkpoints are gone or damaged, or this trial can't read them. Only --fresh helps.</summary>
     Unusable,
-
-    /// <summary>The other trial's checkpoint from which this one starts is gone.</summary>
-    NoOrigin,
 }

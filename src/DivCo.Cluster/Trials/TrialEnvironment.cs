@@ -2,7 +2,6 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;
 
@@ -31,18 +30,8 @@ internal sealed class TrialEnvironment(
 
     private IDevicePoolGrain Pool => grains.GetGrain<IDevicePoolGrain>(0);
 
-    /// <summary>Reads the trial's checkpoints. If it has none and starts from another trial's checkpoint, copies that one first.</summary>
-    public Task<FoundCheckpoints> ReadFolder(TrialState state) =>
-        Task.Run(() =>
-        {
-            var found = _scan.Read(state);
-            return
-                found.Intact.Count == 0
-                && state.Order is { Stop: false, Origin: { } origin }
-                && TryCopy(origin, state.Order)
-                ? _scan.Read(state)
-                : found;
-        });
+    /// <summary>Reads the trial's checkpoints.</summary>
+    public Task<FoundCheckpoints> ReadFolder(TrialState state) => Task.Run(() => _scan.Read(state));
 
     /// <summary>
     /// Makes the next <see cref="Observe"/> poll the pool and the workers again. Otherwise, several decisions in a row share one poll.
@@ -142,34 +131,6 @@ internal sealed class TrialEnvironment(
 
         return decision.Commands.Count > 0
             && await _workers.SendCommands(_trial, decision.State, decision.Commands, _reports);
-    }
-
-    /// <summary>Copies the other trial's checkpoint from which this trial starts. Returns false if that one is gone or damaged.</summary>
-    private bool TryCopy(TrialOrigin origin, TrialOrder order)
-    {
-        var facts = new CheckpointFacts(
-            _trial,
-            order.TrialHash,
-            Epoch: 0,
-            "",
-            new Dictionary<string, double>(),
-            TrialFile.Write(order.Trial)
-        );
-        try
-        {
-            var other = new CheckpointFolder(foldersOf(new TrialId(id.Sweep, origin.Trial)).Checkpoints, time);
-            new CheckpointFolder(foldersOf(id).Checkpoints, time).CopyFrom(
-                other,
-                origin.Checkpoint,
-                origin.TrialHash,
-                facts
-            );
-            return true;
-        }
-        catch (CheckpointException e)
-        {
-            return e.Fault == CheckpointFault.Storage ? throw new IOException(e.Message, e) : false;
-        }
     }
 
     private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)

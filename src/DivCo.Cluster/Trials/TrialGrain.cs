@@ -142,6 +142,11 @@ internal sealed class TrialGrain(
         return obstacle;
     }
 
+    public Task ReportStart(string taken) =>
+        State.Remark?.Contains(taken, StringComparison.Ordinal) == true
+            ? Task.CompletedTask
+            : Write(State with { Remark = State.Remark is null ? taken : $"{State.Remark}; {taken}" });
+
     public Task ReportCrash(string cause) =>
         Write(
             State.Phase == TrialPhase.Running ? State with { Crashes = State.Crashes with { Cause = cause } } : State

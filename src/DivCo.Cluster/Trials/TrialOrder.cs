@@ -1,4 +1,5 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -37,9 +38,6 @@ public sealed record TrialOrder(
     /// <summary>Maximum number of the sweep's trials that train at the same time.</summary>
     public int MaxConcurrent { get; init; } = int.MaxValue;
 
-    /// <summary>Another trial's checkpoint from which this trial starts. Null if it starts at step 0.</summary>
-    public TrialOrigin? Origin { get; init; }
-
     /// <summary>True to train the trial even if it could reuse the results of an earlier one.</summary>
     public bool Fresh { get; init; }
 
@@ -72,9 +70,12 @@ public sealed record TrialOrder(
 /// </summary>
 /// <param name="Trial">Index of the trial that wrote the checkpoint.</param>
 /// <param name="Checkpoint">Name of the checkpoint's folder.</param>
-/// <param name="TrialHash">Hash of the trial that wrote the checkpoint.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record TrialOrigin(int Trial, string Checkpoint, int Step, string TrialHash, string StateSha256);
+public sealed record TrialOrigin(int Trial, string Checkpoint, int Step, string StateSha256)
+{
+    /// <summary>Returns the new trial's value of the field <c>origin</c>.</summary>
+    internal string Format() => StartFields.FormatOrigin(Step, StateSha256);
+}
 
 /// <summary>The report that a trial returns to the coordinator.</summary>
 /// <param name="Proposals">Saved checkpoints that the sweep hasn't recorded yet, oldest first.</param>

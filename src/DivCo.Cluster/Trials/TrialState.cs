@@ -62,8 +62,8 @@ public sealed record TrialState
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
     public string? MakesRoomFor { get; init; }
 
-    /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced. The trial's origin stays.</summary>
-    internal bool IsReplaced(uint epoch) => epoch < FirstEpoch && (epoch > 0 || Order!.Origin is null);
+    /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced.</summary>
+    internal bool IsReplaced(uint epoch) => epoch < FirstEpoch;
 
     /// <summary>Returns the checkpoints that the records of the trial and its sweep list. The folder may have others.</summary>
     internal List<CheckpointEntry> GetKnownCheckpoints() =>

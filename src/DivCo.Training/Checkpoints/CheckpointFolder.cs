@@ -141,34 +141,35 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         }
     }
 
-    /// <summary>Copies the state of another trial's checkpoint to this trial, which continues from it.</summary>
-    /// <param name="other">Checkpoint folder of the other trial.</param>
-    /// <param name="name">Name of the other trial's checkpoint.</param>
-    /// <param name="otherHash">Hash of the other trial.</param>
-    /// <param name="own">
-    /// Facts about this trial. Facts about the training so far, such as the metrics, are taken from the other checkpoint instead.
-    /// </param>
-    /// <exception cref="CheckpointException">A checkpoint can't be read or written. The message names the file and the reason.</exception>
-    public WrittenCheckpoint CopyFrom(CheckpointFolder other, string name, string otherHash, CheckpointFacts own)
+    /// <summary>
+    /// Keeps a checkpoint's tensors and manifest under a name in this folder, whatever happens to the checkpoint later. The files are hard links, or
+    /// copies if the file system doesn't support links. Does nothing if the name exists.
+    /// </summary>
+    /// <returns>False if the checkpoint is gone.</returns>
+    /// <exception cref="IOException">The file system reported an error; it's safe to retry.</exception>
+    public bool TryKeep(string checkpoint, string name)
     {
-        WrittenCheckpoint found = other.Find(name, otherHash);
-        CheckpointManifest manifest = found.Manifest;
-        return Write(
-            manifest.Step,
-            file => CheckpointReader.VerifyFile(found.Path, CheckpointReader.WeightsFile, manifest, file),
-            file => CheckpointReader.VerifyFile(found.Path, CheckpointReader.OptimizerFile, manifest, file),
-            own with
+        if (Directory.Exists(PathOf(name)))
+        {
+            return true;
+        }
+
+        DurableFiles.CreateFolder(Root);
+        using var unfinished = UnfinishedFolder.Create(Root, name);
+        try
+        {
+            foreach (string file in (string[])[WeightsFile, CheckpointReader.OptimizerFile, ManifestFile])
             {
-                HardwareClass = manifest.HardwareClass,
-                Metrics = found.Metrics,
-                DatasetSha256 = manifest.DatasetSha256,
-                ClassNames = manifest.ClassNames,
-                LabelVectors = manifest.LabelVectors,
-                Inexact = manifest.Inexact == true || !manifest.HasCurrentArithmetic,
-                Networks = CheckpointReader.ReadNetworks(other.PathOf(name), manifest),
-                Preparation = manifest.Preparation,
+                DurableFiles.Link(Path.Combine(checkpoint, file), Path.Combine(unfinished.Path, file));
             }
-        );
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return false;
+        }
+
+        unfinished.TryPublish(PathOf(name));
+        return true;
     }
 
     /// <summary>
@@ -245,7 +246,12 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// <exception cref="CheckpointException">
     /// The checkpoint is missing, damaged or not the expected one. The message names the file and the reason.
     /// </exception>
-    public CheckpointManifest Verify(string path, string trialHash, string? manifestSha256 = null, bool anyName = false)
+    public CheckpointManifest Verify(
+        string path,
+        string? trialHash,
+        string? manifestSha256 = null,
+        bool anyName = false
+    )
     {
         string folder = PathOf(path);
         CheckpointManifest manifest = CheckpointReader
@@ -261,7 +267,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
 
     /// <summary>Finds a checkpoint and its metrics, and verifies every byte.</summary>
     /// <inheritdoc cref="ReadManifest"/>
-    public WrittenCheckpoint FindIntact(string path, string trialHash)
+    public WrittenCheckpoint FindIntact(string path, string? trialHash)
     {
         WrittenCheckpoint found = Find(path, trialHash);
         Verify(path, trialHash, found.ManifestSha256);

@@ -182,7 +182,7 @@ public sealed record WrittenCheckpoint(string Name, string Path, string Manifest
     /// <summary>Metrics of the checkpoint's sample images. Null if they haven't been computed yet.</summary>
     public CheckpointEvaluation? Samples { get; init; }
 
-    /// <summary>True if the checkpoint has the metrics of its sample images. A copy of another trial's checkpoint has them in its manifest.</summary>
+    /// <summary>True if the checkpoint has the metrics of its sample images.</summary>
     public bool HasSampleMetrics => Metrics.ContainsKey(MetricNames.Diversity);
 
     /// <summary>Metrics from the manifest, the sample images and the evaluation.</summary>

@@ -66,11 +66,10 @@ internal static class CheckpointReader
     }
 
     /// <summary>Verifies the size and hash of a file without parsing it.</summary>
-    /// <param name="copy">Gets the bytes before they are verified. Null to discard them.</param>
-    public static void VerifyFile(string folder, string name, CheckpointManifest manifest, Stream? copy = null) =>
+    public static void VerifyFile(string folder, string name, CheckpointManifest manifest) =>
         ReadFile(folder, name, manifest, (file, _) =>
         {
-            file.CopyTo(copy ?? Stream.Null);
+            file.CopyTo(Stream.Null);
             return true;
         });
 
@@ -117,25 +116,6 @@ internal static class CheckpointReader
                 file.ReadExactly(bytes);
                 return Encoding.UTF8.GetString(bytes);
             });
-
-    /// <summary>Reads the exported networks, by file name. Null if the trial has none.</summary>
-    public static IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? ReadNetworks(
-        string folder,
-        CheckpointManifest manifest
-    ) =>
-        !manifest.Files.Keys.Any(IsNetwork)
-            ? null
-            : manifest
-                .Files.Keys.Where(IsNetwork)
-                .ToDictionary(
-                    name => name,
-                    name => (ReadOnlyMemory<byte>)ReadFile(folder, name, manifest, (file, length) =>
-                            {
-                                byte[] bytes = new byte[length];
-                                file.ReadExactly(bytes);
-                                return bytes;
-                            })
-                );
 
     private static T ReadFile<T>(string folder, string name, CheckpointManifest manifest, Func<Stream, long, T> read)
     {

@@ -95,6 +95,7 @@ public static class SweepSpecRules
             .. TrialRules.Check(complete),
             .. TrialDefaults.FindUnused(space),
             .. CombinationRules.Check(complete, space),
+            .. StartFields.Check(complete, space),
         ];
     }
 

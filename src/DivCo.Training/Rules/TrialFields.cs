@@ -35,14 +35,4 @@ public static class TrialFields
     Max = 1000,
     Default = 1
 )]
-[Setting(
-    "origin",
-    "SHA-256 of the checkpoint state that the trial continued from. Without it, the trial started at step 0.",
-    RuleFrom = nameof(OriginRule),
-    DefaultText = "none"
-)]
-internal static class ClusterSettings
-{
-    internal static FieldRule OriginRule =>
-        new FieldRule.Text("^(?!)$", "left out: divco add --from and method: pbt set it");
-}
+internal static class ClusterSettings;

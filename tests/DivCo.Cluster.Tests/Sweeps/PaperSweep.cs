@@ -71,7 +71,10 @@ internal static class PaperSweep
     )
     {
         var steps = SweepPlan.GetLastStep(state.Spec!, chosen);
-        var first = Math.Max(chosen.Step, chosen.Origin?.Step ?? 0);
+        var first = Math.Max(
+            chosen.Step,
+            Training.Rules.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
+        );
         var step = chosen.Stop ? first : Math.Min(steps, first + (20 * checkpoints));
         var phase =
             chosen.Stop ? TrialPhase.Stopped

@@ -41,6 +41,7 @@ public sealed class SweepDefaultsTests
                 "optimizer.decay_from",
                 "origin",
                 "reconstruction",
+                "start_from",
             ],
             ParameterPath.All.Where(path =>
                 TrialFields.Get(path).Default?.Implied is null && ParameterPath.Get(complete.Trial, path) is null

@@ -163,6 +163,12 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"early_terminate": {"type": "pbt"}}""", "early_terminate.type", "method: pbt")]
     [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "divco add --from", "method: pbt")]
+    [InlineData("""{"trial": {"start_from": "../a"}}""", "trial.start_from", "SWEEP/INDEX")]
+    [InlineData(
+        """{"parameters": {"start_from": {"values": ["a", "b"]}}}""",
+        "parameters.start_from",
+        "trial.start_from"
+    )]
     [InlineData("""{"metric": {"name": "frechet_distance"}}""", "metric.name", "write evaluation: {} below trial")]
     [InlineData(
         """{"metric": {"name": "mode_coverage"}, "trial": {"evaluation": {}}}""",

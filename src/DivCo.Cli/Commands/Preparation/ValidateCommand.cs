@@ -28,7 +28,8 @@ internal static class ValidateCommand
     {
         var written = SpecInput.Load(arguments);
         var tested = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
-        var (file, memory) = EstimateMemory(tested);
+        var (estimated, memory) = EstimateMemory(tested);
+        var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
             SpecInput.Read(file, terminal);
@@ -60,6 +61,7 @@ internal static class ValidateCommand
                     ["warnings"] = FindingsToJson(file.Warnings),
                     ["spec"] = complete is null ? null : SweepJson.Message(complete),
                     ["images"] = images,
+                    ["start"] = start,
                     ["least_memory_bytes"] = memory is null
                         ? null
                         : new JsonObject
@@ -79,6 +81,11 @@ internal static class ValidateCommand
         if (complete is null)
         {
             return code;
+        }
+
+        if (start is not null)
+        {
+            terminal.Out.WriteLine(start);
         }
 
         if (memory?.CpuBytes() >= NotableBytes)

@@ -1,23 +1,17 @@
 using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary>The best of the checkpoints that a trial has kept, by the metric of its sweep.</summary>
 internal static class BestCheckpoint
 {
-    /// <summary>Returns the checkpoint with the best value, or the last of equally good ones. Null if none has a value.</summary>
-    public static Checkpoint? Find(IEnumerable<Checkpoint> kept, Metric? metric) =>
-        kept.Reverse()
-            .Where(checkpoint => double.IsFinite(checkpoint.Metrics.GetValueOrDefault(metric?.Name ?? "", double.NaN)))
-            .MinBy(checkpoint => checkpoint.Metrics[metric!.Name] * (metric.Goal == SweepSpecRules.Maximize ? -1 : 1));
-
     /// <summary>Tells the user about a checkpoint that is better than the last one, if there is one.</summary>
     public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
     {
         if (
-            Find(kept, metric) is { } best
+            CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
             && kept[^1].Metrics.TryGetValue(metric!.Name, out var last)
         )

@@ -28,22 +28,25 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>Path of the checkpoint in the results, if this one is a download. Otherwise null.</summary>
     private string? Original { get; init; }
 
+    private Action<string>? Warn { get; init; }
+
     private string Advice =>
         Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
 
-    /// <summary>Opens the checkpoint that a command names, and calls <paramref name="use"/>. If it's on a cluster, downloads it first.</summary>
+    /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. If it's on a cluster, downloads it first.</summary>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
         Terminal terminal,
         Action<OfflineCheckpoint> use,
-        CancellationToken cancel
+        CancellationToken cancel,
+        string? name = null
     )
     {
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
             var (folder, original) = await GetFolderAsync(
-                arguments.GetValue(Arguments.Checkpoint)!,
+                name ?? arguments.GetValue(Arguments.Checkpoint)!,
                 temporary,
                 arguments,
                 terminal,
@@ -52,7 +55,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             return await Computation.RunAsync(
                 () =>
                 {
-                    use(Open(folder) with { Original = original });
+                    use(Open(folder) with { Original = original, Warn = terminal.WriteRemark });
                     return ExitCode.Ok;
                 },
                 cancel
@@ -161,18 +164,29 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         };
     }
 
-    /// <summary>Returns the images that the trial was trained on, or those held back for testing.</summary>
-    /// <exception cref="CommandException">The images are missing or damaged, or aren't those that the trial was trained on.</exception>
+    /// <summary>Returns the images that the trial was trained on, or those held back for testing. Warns if images were added or changed since.</summary>
+    /// <exception cref="CommandException">The images are missing or damaged, or have other classes than those that the trial was trained on.</exception>
     public Dataset OpenDataset(Split split)
     {
         try
         {
             var training = DatasetCatalog.Open(Config, Split.Train, DataRoot);
-            if (Manifest.DatasetSha256 is { } trainedOn && trainedOn != training.Sha256)
+            var place = Config.Dataset.Path ?? training.Name;
+            if (
+                training is LabelledImages { ClassNames: var classes }
+                && Manifest.ClassNames?.SequenceEqual(classes) == false
+            )
             {
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"{Folder} was trained on {training.Name} with SHA-256 {trainedOn}, but {Config.Dataset.Path ?? training.Name} has {training.Sha256}{Advice}"
+                    $"{Folder} was trained on other classes than {place} has: {Violation.Shorten(string.Join(", ", Manifest.ClassNames))}{Advice}"
+                );
+            }
+
+            if (split == Split.Test && Manifest.DatasetSha256 is { } trainedOn && trainedOn != training.Sha256)
+            {
+                Warn?.Invoke(
+                    $"warning: the training images in {place} aren't those that the trial was trained on, so metrics may differ from earlier ones{Advice}"
                 );
             }
 
@@ -203,22 +217,19 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         CancellationToken cancel
     )
     {
-        var (name, step) = text.Split('@') is [var before, var after] ? (before, after) : (text, null);
+        var name = text.Split('@') is [var before, _] ? before : text;
         var results = File.Exists(Path.Combine(name, SweepFiles.Summary)) ? ResultsReader.FolderOf(name) : null;
+        var address = CheckpointAddress.Parse(
+            results is null ? text : Path.GetRelativePath(results, name).TrimEnd('/') + text[name.Length..]
+        );
 
         // A sweep is often named like the folder of its images.
-        if (
-            results is null
-            && Directory.Exists(text)
-            && (!SweepId.IsValid(text) || File.Exists(Path.Combine(text, TrialName)))
-        )
+        if (Directory.Exists(text) && (address is null || File.Exists(Path.Combine(text, TrialName))))
         {
             return (Path.GetFullPath(text), null);
         }
 
-        name = results is null ? name : Path.GetRelativePath(results, name).TrimEnd('/');
-        var isTrial = TrialId.TryParse(name, out var id);
-        if (!isTrial && !SweepId.IsValid(name))
+        if (address is null)
         {
             throw new CommandException(
                 ExitCode.NotFound,
@@ -230,24 +241,16 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             ? SweepCommands.Connect(arguments)
             : new ClusterConnection(results, arguments.GetValue(Arguments.Server)!);
         var sweep = await connection.Sweeps.GetAsync(
-            new() { Id = isTrial ? id.Sweep : name, WithoutTrials = true },
+            new() { Id = address.Sweep, WithoutTrials = true },
             ClusterConnection.WithDeadline(cancel)
         );
-        var trial = isTrial ? name : sweep.Status.Best;
-        if (trial.Length == 0)
-        {
-            throw new CommandException(
-                ExitCode.NotFound,
-                $"{name} has no best trial yet; name a trial, such as {name}/0"
-            );
-        }
-
+        var trial = address.ChooseTrial(sweep).ToString();
         var all = (
             await connection.Checkpoints.ListAsync(new() { TrialId = trial }, ClusterConnection.WithDeadline(cancel))
         ).Checkpoints;
-        var chosen = Choose([.. all], trial, step, sweep.Spec.Metric);
+        var chosen = address.Choose(trial, all, sweep.Spec.Metric);
         terminal.WriteRemark($"using step {chosen.Step} of {trial}");
-        if (step is null)
+        if (address.Step is null)
         {
             BestCheckpoint.Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
         }
@@ -263,29 +266,5 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         );
         await Download.ToNewFolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
         return (Path.Combine(temporary, chosen.Name), chosen.Path);
-    }
-
-    /// <param name="step">Step or name of the checkpoint, or "best". Null for the last checkpoint.</param>
-    private static Protocol.V1.Checkpoint Choose(
-        List<Protocol.V1.Checkpoint> all,
-        string trial,
-        string? step,
-        Protocol.V1.Metric metric
-    )
-    {
-        var (chosen, wanted) = step switch
-        {
-            null => (all.LastOrDefault(), "yet"),
-            "best" => (BestCheckpoint.Find(all, metric), $"with a value of {metric.Name}"),
-            _ => (
-                all.LastOrDefault(one =>
-                    one.Name == step || (int.TryParse(step, out var number) && one.Step == number)
-                ),
-                $"at step {step}"
-            ),
-        };
-        var available = all.Count == 0 ? "" : $"; available steps: {string.Join(", ", all.Select(one => one.Step))}";
-        return chosen
-            ?? throw new CommandException(ExitCode.NotFound, $"{trial} has no checkpoint {wanted}{available}");
     }
 }

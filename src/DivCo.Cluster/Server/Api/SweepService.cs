@@ -21,6 +21,7 @@ internal sealed class SweepService(
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly SweepAdmission _admission = new(grains, options, uploads, time);
+    private readonly SourceLookup _sources = new(grains, options);
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
@@ -37,14 +38,20 @@ internal sealed class SweepService(
             request.Id != ""
                 ? request.Id
                 : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
+        var source = await _sources.SetOrigin(id, spec);
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         if (
-            await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team) is
+            await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team, source) is
             { } reason
         )
         {
-            throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, $"{reason}; choose another --id"));
+            throw new RpcException(
+                new Grpc.Core.Status(
+                    StatusCode.AlreadyExists,
+                    $"{reason}; choose another --id, and to continue from trained weights, set start_from"
+                )
+            );
         }
 
         if (!known.Equals(spec))
@@ -152,6 +159,25 @@ internal sealed class SweepService(
         return response;
     }
 
+    public override async Task<DeleteTrialsResponse> DeleteTrials(
+        DeleteTrialsRequest request,
+        ServerCallContext context
+    )
+    {
+        if (request.Trials.Count > SweepLimits.MaxDeleted)
+        {
+            throw ApiErrors.InvalidSpec([
+                new("trials", $"{request.Trials.Count} indices; at most {SweepLimits.MaxDeleted} are allowed"),
+            ]);
+        }
+
+        SweepChange? change = null;
+        await Change(RequireValidId(request.Id), context, async (coordinator, _) =>
+            change = await coordinator.DeleteTrials(request)
+        );
+        return new DeleteTrialsResponse { Bytes = change!.Bytes, KeptFiles = { change.KeptFiles } };
+    }
+
     public override async Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
     {
         if (request.MoreTrials is < 0 or > SweepLimits.MaxTrials)
@@ -163,6 +189,7 @@ internal sealed class SweepService(
 
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
+        await (spec is null ? Task.CompletedTask : _sources.SetOrigin(sweep.Id, spec));
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await SavePlaces(sweep.Id, spec ?? sweep.Spec);
         return await Change(sweep.Id, context, (coordinator, _) =>
@@ -185,7 +212,10 @@ internal sealed class SweepService(
         }
 
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        var spec = SweepExtension.Narrow(sweep.Spec, request.Parameters);
+        var from = request is { HasFrom: true, From: >= 0 } ? await GetCoordinator(sweep.Id).Trial(request.From) : null;
+        var spec = from is null
+            ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
+            : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
         var known = await _admission.Check(sweep.Id, spec, sweep, context);
         await SavePlaces(sweep.Id, spec);
         if (!known.Equals(spec))

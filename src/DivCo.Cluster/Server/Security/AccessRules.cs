@@ -21,6 +21,7 @@ internal static class AccessRules
         ["/divco.v1.SweepService/Stop"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/Resume"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/Delete"] = AccessRole.Submitter,
+        ["/divco.v1.SweepService/DeleteTrials"] = AccessRole.Submitter,
         ["/divco.v1.TransferService/Upload"] = AccessRole.Submitter,
         ["/divco.v1.TransferService/Download"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/List"] = AccessRole.Viewer,

@@ -98,8 +98,7 @@ internal sealed record RebuiltSweep(CoordinatorState State, IReadOnlyList<SweepE
         // A borrowed checkpoint only counts if the trial has listed it: the others are states from which it started.
         var newest = trial.Checkpoints.LastOrDefault();
         var own = results.Checkpoints.Intact.Where(entry =>
-            entry.Epoch >= trial.FirstEpoch
-            && (!entry.IsBorrowed || (trial.Origin is null && entry.Step <= newest?.Step))
+            entry.Epoch >= trial.FirstEpoch && (!entry.IsBorrowed || entry.Step <= newest?.Step)
         );
         var checkpoints = CheckpointLedger.Update([], [.. own], spec, trial.Resolved!).Ledger;
         return trial with

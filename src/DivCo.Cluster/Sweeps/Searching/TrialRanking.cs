@@ -37,10 +37,12 @@ internal sealed class TrialRanking
     public static TrialRanking ByValue(CoordinatorState state, Func<TrialRecord, bool> isIncluded) =>
         new(state, ComputeStandings(state, places: null, isIncluded));
 
-    /// <summary>Returns the best trial. Null if no trial is ranked.</summary>
+    /// <summary>Returns the best trial that wasn't deleted. Null if no such trial is ranked.</summary>
     public static TrialRecord? FindBest(CoordinatorState state)
     {
-        var standings = ComputeStandings(state, Confirmation.RankSettings(state));
+        var standings = ComputeStandings(state, Confirmation.RankSettings(state))
+            .Where(entry => !state.Trials[entry.Key].IsDeleted)
+            .ToList();
         return standings.Count == 0 ? null : state.Trials[standings.MinBy(entry => entry.Value).Key];
     }
 

@@ -180,13 +180,17 @@ internal static class TrialSearch
             drawn,
             spec.Parameters.Count == 0 ? "the sweep searches no parameters" : proposal.Reason
         );
+        var firstRung = method.Replaces ? StartFields.GetFirstStep(spec.Trial) : 0;
         return proposal.From is { } from
             ? trial with
             {
-                Origin = SweepPlan.CreateOrigin(state, state.Trials[from], state.Trials[from].Checkpoints[^1]),
+                Origin = SweepPlan.CreateOrigin(state.Trials[from], state.Trials[from].Checkpoints[^1]),
                 Rung = state.Trials[from].Checkpoints[^1].Step,
             }
-            : trial;
+            : trial with
+            {
+                Rung = firstRung,
+            };
     }
 
     private static PointCache GetPointCache(SweepSpec spec) =>

@@ -161,7 +161,8 @@ internal static class SweepView
             Revision = (ulong)live.RevisionOf(trial.Index),
             SearchReason = trial.SearchReason,
             StoppingReason = trial.StoppingReason,
-            Remark = trial.Report.Remark ?? "",
+            Deleted = trial.IsDeleted,
+            Remark = trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark ?? "",
             Reused = trial.Report.Reused is { } reused
                 ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }
                 : null,

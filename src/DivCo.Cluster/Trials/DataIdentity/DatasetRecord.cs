@@ -64,7 +64,8 @@ internal sealed class DatasetRecord(string sweepFolder, string? dataRoot)
             throw new DatasetException(
                 $"{(place is null ? "dataset.name" : "dataset.path")}: the {recorded.Split.ToLowerInvariant()} images of {place ?? found.Name} have SHA-256 {found.Sha256} on {Environment.MachineName}, "
                     + $"but sweep {Path.GetFileName(sweepFolder)} began with {recorded.Sha256}, and trials on different images can't be compared; "
-                    + "restore the images on every server, or submit the sweep under another id to train on the new ones"
+                    + "restore the images on every server, or submit the sweep under another id to train on the new ones; "
+                    + ResultReuse.SuggestStart(Path.GetFileName(sweepFolder))
             );
         }
     }

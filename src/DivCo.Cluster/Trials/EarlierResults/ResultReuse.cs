@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -16,18 +17,26 @@ internal static class ResultReuse
     /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
     /// step that both of them reach. The key includes the number of steps only if the learning rate depends on the last step.
     /// </summary>
-    public static string KeyOf(TrialSpec trial)
+    public static string KeyOf(TrialSpec trial) => TrialHash.Of(SelectTraining(trial));
+
+    /// <summary>Returns a copy of a trial with only the settings that decide its weights.</summary>
+    public static TrialSpec SelectTraining(TrialSpec trial)
     {
         var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
         training.ClearReportEvery();
+        training.ClearStartFrom();
         training.Dataset?.ClearPath();
         if (trial.Optimizer?.Schedule != "linear")
         {
             training.ClearSteps();
         }
 
-        return TrialHash.Of(training);
+        return training;
     }
+
+    /// <summary>Tells users how a trial can continue from one whose results it can't reuse.</summary>
+    public static string SuggestStart(string earlier) =>
+        $"to continue from the weights of {earlier} instead, add start_from: {earlier} below trial, and raise steps";
 
     /// <summary>Chooses the results that a trial can take from an earlier one with the same key.</summary>
     /// <param name="history">The lines of the earlier trial's metrics.jsonl.</param>
@@ -55,9 +64,13 @@ internal static class ResultReuse
             var isOtherProject =
                 earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train
                 && earlier.Trial.Dataset.Path != trial.Dataset.Path;
+            var canStart = !trial.HasOrigin && earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train;
+            var advice = canStart ? $"; {SuggestStart($"{earlier.Id}")}" : "";
             return new(
                 null,
-                isOtherProject ? null : $"trains from the beginning: {earlier.Id} has the same settings, but {obstacle}"
+                isOtherProject
+                    ? null
+                    : $"trains from the beginning: {earlier.Id} has the same settings, but {obstacle}{advice}"
             );
         }
 
@@ -260,6 +273,7 @@ internal static class ResultReuse
             .ToHashSet();
         var every = need.Metrics.Any(MetricNames.IsEvaluated) ? trial.Evaluation.Every : trial.Checkpoint.Every;
         return (need.Steps ?? Enumerable.Range(1, newest / every).Select(i => i * every))
+            .SkipWhile(step => step <= StartFields.GetFirstStep(trial))
             .Where(step => step < newest && !known.Contains(step) && !computable.Contains(step))
             .Select(step => new Gap(need, step))
             .FirstOrDefault();

@@ -45,22 +45,21 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
     /// <summary>Finds other trials with the same key, see <see cref="ResultReuse.KeyOf"/>.</summary>
     /// <param name="except">Trials to skip.</param>
-    public IReadOnlyList<TrainedTrial> Find(TrialId id, TrialSpec trial, IReadOnlyList<TrialId> except)
-    {
-        var folder = FolderOf(trial);
-        return !Directory.Exists(folder)
-            ? []
-            :
-            [
-                .. from file in Directory.EnumerateFiles(folder)
-                let name = Path.GetFileName(file).Split('-', 2)
-                let other = TrialId.TryParse($"{name[^1]}/{name[0]}", out var parsed) ? parsed : id
-                where other != id && !except.Contains(other)
-                let found = Read(other, file)
-                where found is not null
-                select found,
-            ];
-    }
+    public IReadOnlyList<TrainedTrial> Find(TrialId id, TrialSpec trial, IReadOnlyList<TrialId> except) =>
+        [
+            .. from other in List(trial)
+            where other.Id != id && !except.Contains(other.Id)
+            let found = Read(other.Id, other.File)
+            where found is not null
+            select found,
+        ];
+
+    /// <summary>Returns a remark if a trial repeats an earlier one whose checkpoints a user has deleted. Otherwise null.</summary>
+    public string? FindDeleted(TrialSpec trial) =>
+        List(trial)
+            .Where(other => new SweepFolder(options.GetSweepFolder(other.Id.Sweep)).IsDeleted(other.Id.Index))
+            .Select(other => $"trains again: {other.Id} had the same settings, but its checkpoints were deleted")
+            .FirstOrDefault();
 
     /// <summary>Compares a trial's new checkpoint with those of other trials, see <see cref="ResultReuse.FindDifference"/>.</summary>
     public string? FindDifference(TrialId id, TrialOrder order, string checkpoint)
@@ -173,6 +172,20 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
+    /// <summary>Lists the trials with the same key, and their files in the index.</summary>
+    private IEnumerable<(TrialId Id, string File)> List(TrialSpec trial)
+    {
+        var folder = FolderOf(trial);
+        foreach (var file in Directory.Exists(folder) ? Directory.EnumerateFiles(folder) : [])
+        {
+            var name = Path.GetFileName(file).Split('-', 2);
+            if (TrialId.TryParse($"{name[^1]}/{name[0]}", out var id))
+            {
+                yield return (id, file);
+            }
+        }
+    }
+
     /// <summary>Reads the results that a trial still has. Null if there are none.</summary>
     private TrainedTrial? Read(TrialId id, string file)
     {
@@ -180,7 +193,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         List<WrittenCheckpoint> checkpoints = [];
         try
         {
-            if (!Directory.Exists(folder.Root))
+            if (!Directory.Exists(options.GetTrialFolders(id).Root))
             {
                 Deletion.Delete(new WorkingFile(file)); // the sweep was deleted
                 return null;

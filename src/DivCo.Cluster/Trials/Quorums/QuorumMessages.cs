@@ -1,5 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
+using DivCo.Training.Rules;
+using TrialSpec = DivCo.Protocol.V1.TrialSpec;
 
 namespace DivCo.Cluster.Trials;
 
@@ -67,6 +69,10 @@ public sealed record QuorumSource(Device? Member, CheckpointEntry? Checkpoint, Q
 {
     public static readonly QuorumSource Beginning = new(null, null, QuorumCommit.Beginning);
 
+    /// <summary>Returns the state at a trial's start, which every worker can create by itself. It has steps if it comes from another trial.</summary>
+    public static QuorumSource StartOf(TrialSpec trial) =>
+        new(null, null, new QuorumCommit(0, (long)Tasks.UpdatesPerStep(trial) * StartFields.GetFirstStep(trial), ""));
+
     /// <summary>
     /// Creates a source from a checkpoint. The state's hash isn't known yet. The members
     /// report it after they have loaded the checkpoint, and the trial compares their hashes.
@@ -75,9 +81,13 @@ public sealed record QuorumSource(Device? Member, CheckpointEntry? Checkpoint, Q
         new(null, checkpoint, new QuorumCommit(checkpoint.Epoch, (long)updatesPerStep * checkpoint.Step, ""));
 
     public override string ToString() =>
-        Member is not null ? $"{Commit}, held by {Member.Id}"
-        : Checkpoint is not null ? $"the checkpoint {Checkpoint.Name}"
-        : "the beginning";
+        this switch
+        {
+            { Member: not null } => $"{Commit}, held by {Member.Id}",
+            { Checkpoint: not null } => $"the checkpoint {Checkpoint.Name}",
+            { Commit.Updates: > 0 } => "the weights of another trial",
+            _ => "the beginning",
+        };
 }
 
 /// <summary>A worker's answer to any command or query of its trial.</summary>

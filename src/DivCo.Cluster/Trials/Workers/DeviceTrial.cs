@@ -163,7 +163,10 @@ internal sealed class DeviceTrial(
     public void Save()
     {
         // Without the trial's folder, the sweep was deleted.
-        if (_held is not { Updates: > 0 } held || !Directory.Exists(Path.GetDirectoryName(_checkpoints.Root)))
+        if (
+            _held is not { Epoch: > 0, Updates: > 0 } held
+            || !Directory.Exists(Path.GetDirectoryName(_checkpoints.Root))
+        )
         {
             return;
         }
@@ -280,7 +283,6 @@ internal sealed class DeviceTrial(
             SamplesFolder = options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Samples,
             TrialHash = ticket.TrialHash,
             Trial = TrialFile.Write(ticket.Trial),
-            Origin = ticket.Trial.Origin,
             Evaluation = _evaluation,
             NotEvaluated = _notEvaluated,
             Report = _ => { },
@@ -378,7 +380,11 @@ internal sealed class DeviceTrial(
             CheckMemory(replica.Config, _assignment!.Members.Count(member => member.Silo == options.Name));
         }
 
-        if (source.Checkpoint is null && replica.Updates > 0)
+        if (source.Checkpoint is null && ticket.Trial.HasOrigin)
+        {
+            StartFromSource(replica);
+        }
+        else if (source.Checkpoint is null && replica.Updates > 0)
         {
             replica.Reset();
         }
@@ -397,6 +403,24 @@ internal sealed class DeviceTrial(
         }
 
         return new DeviceExit(QuorumExit.Received, _held, $"ready to train from {source}");
+    }
+
+    private void StartFromSource(TrainingReplica replica)
+    {
+        var (sweep, origin) = (options.GetSweepFolder(TrialId.Parse(ticket.TrialId).Sweep), ticket.Trial.Origin);
+        try
+        {
+            var folder = Path.Combine(new SweepFolder(sweep).Sources, origin);
+            var taken = replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
+            log.LogInformation("{Trial} {Taken}", ticket.TrialId, taken);
+            grains.GetGrain<ITrialReports>(ticket.TrialId).ReportStart(taken).Ignore();
+        }
+        catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
+        {
+            throw new TrainingConfigException(
+                $"the checkpoint that this trial starts from can't be used: {e.Message}; restore it, or start a new trial from another one"
+            );
+        }
     }
 
     private TrainingReplica GetOrCreateReplica(CancellationToken cancel)

@@ -1,0 +1,67 @@
+using DivCo.Cli.Commands;
+using DivCo.Cli.LocalCluster;
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+
+namespace DivCo.Cli.Tests;
+
+/// <summary>What the commands say and choose when a user goes on with trained work.</summary>
+public sealed class ContinuingTests
+{
+    [Fact]
+    public void A_run_names_the_changes_that_make_it_train_from_step_0()
+    {
+        Sweep[] earlier = [Create("old", new TrialSpec())];
+        var changed = new TrialSpec
+        {
+            Optimizer = new OptimizerSpec { Lr = 0.5 },
+            Steps = 5000,
+        };
+        var message = ChangedFile.Explain(Create("new", changed), earlier)!;
+        Assert.Mentions(message, "optimizer.lr", "0.5", "0.0002", "start_from: old/0");
+        Assert.DoesNotContain("5000", message, StringComparison.Ordinal);
+
+        var reused = Create("new", changed);
+        reused.Status.Trials[0].Reused = new Reuse();
+        Assert.Null(ChangedFile.Explain(reused, earlier));
+        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec { Steps = 5000 }), earlier));
+        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec(changed) { StartFrom = "old" }), earlier));
+    }
+
+    [Fact]
+    public void Keeping_the_best_trials_spares_those_that_may_still_train()
+    {
+        (State State, int? Rank, bool HasCheckpoint)[] trials =
+        [
+            (State.Failed, null, true),
+            (State.Succeeded, 1, false),
+            (State.Succeeded, 3, true),
+            (State.Succeeded, 2, true),
+            (State.Running, 4, true),
+            (State.Paused, 5, true),
+            (State.Queued, 6, true),
+            (State.Stopped, 7, true),
+        ];
+        var sweep = new Sweep { Status = new SweepStatus() };
+        foreach (var (index, (state, rank, hasCheckpoint)) in trials.Index())
+        {
+            var trial = new Trial
+            {
+                Id = $"s/{index}",
+                State = state,
+                Checkpoint = hasCheckpoint ? new() : null,
+            };
+            sweep.Status.Trials.Add(rank is { } known ? new Trial(trial) { Rank = known } : trial);
+        }
+
+        Assert.Equal(["s/0", "s/2", "s/7"], DeleteCommand.SelectAllButBest(sweep, keep: 1).Select(trial => trial.Id));
+    }
+
+    private static Sweep Create(string id, TrialSpec trial) =>
+        new()
+        {
+            Id = id,
+            Spec = SweepDefaults.Apply(new SweepSpec { Name = "photos", Trial = trial }),
+            Status = new SweepStatus { Best = $"{id}/0", Trials = { new Trial { State = State.Running } } },
+        };
+}

@@ -1,0 +1,45 @@
+using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cluster.Tests.Sweeps;
+
+/// <summary>What a sweep does with trials whose checkpoints a user has deleted.</summary>
+public sealed class DeletedTrialTests
+{
+    private readonly CoordinatorState _ended = PaperSweep.Run(Specs.Random(), (trial, _) => trial.Index);
+
+    [Fact]
+    public void A_deleted_trial_keeps_its_rank_but_is_no_longer_the_best()
+    {
+        var order = TrialRanking.Create(_ended).Trials.Select(trial => trial.Index).ToList();
+        var state = SweepPlan.MarkDeleted(_ended, [order[0]]);
+
+        Assert.True(SweepPlan.IsDecision(_ended, state));
+        Assert.Equal(order, TrialRanking.Create(state).Trials.Select(trial => trial.Index));
+        Assert.Equal(order[1], TrialRanking.FindBest(state)!.Index);
+        Assert.NotNull(SweepExtension.AddTrials(state, new AddTrialsRequest { From = order[0], Steps = 200 }).Refusal);
+    }
+
+    [Theory]
+    [InlineData(TrialPhase.Succeeded, TrialHalt.None)]
+    [InlineData(TrialPhase.Failed, TrialHalt.None)]
+    [InlineData(TrialPhase.Stopped, TrialHalt.None)]
+    [InlineData(TrialPhase.Stopped, TrialHalt.Pause)]
+    [InlineData(TrialPhase.Stopped, TrialHalt.Time)]
+    public void Nothing_trains_a_deleted_trial_again(TrialPhase phase, TrialHalt halt)
+    {
+        var trials = TrialList.From(_ended.Trials).With([_ended.Trials[2] with { Phase = phase, Halt = halt }]);
+        var state = SweepPlan.MarkDeleted(_ended with { Trials = trials }, [2]);
+
+        Assert.NotNull(SweepPlan.Resume(state, 2, null, inexact: false, fresh: true).Refusal);
+        Assert.All([SweepPlan.Resume(state, null), SweepPlan.Reopen(state, "extended")], continued =>
+        {
+            var next = SweepPlan.Next(continued);
+            Assert.Equal(
+                (SweepPhase.Succeeded, state.Trials.Count, 1),
+                (next.Phase, next.Trials.Count, next.Trials[2].Run)
+            );
+        });
+    }
+}

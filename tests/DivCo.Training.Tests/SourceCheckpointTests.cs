@@ -1,0 +1,206 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Tests.Tasks.Exported;
+using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests;
+
+/// <summary>Trials that start from the checkpoint of another trial.</summary>
+public sealed class SourceCheckpointTests : IDisposable
+{
+    private static readonly TrainingConfig _config = TestTrials.Config(2) with
+    {
+        BatchSize = 2,
+        Negatives = 2,
+        Steps = 1,
+    };
+
+    private readonly TrainingFolder _parent = new();
+
+    public void Dispose() => _parent.Dispose();
+
+    [Theory]
+    [InlineData("class_conditional")]
+    [InlineData("own")]
+    [InlineData("paired")]
+    [InlineData("unpaired")]
+    [Trait("speed", "long")]
+    public void With_the_same_settings_a_trial_gets_the_whole_state(string task)
+    {
+        var (config, data) = task switch
+        {
+            "own" => (WithOwn("generator.pt2", "discriminator.pt2"), TestTrials.Modes),
+            "paired" => (PairedTrials.Config(), PairedTrials.Waves),
+            "unpaired" => (UnpairedTrials.Config(1, 1), UnpairedTrials.Waves),
+            _ => (_config with { Optimizer = _config.Optimizer with { Average = 0.9 } }, (Dataset)TestTrials.Modes),
+        };
+        using var parent = new TrainingFolder { Data = data };
+        using var trained = parent.Replica(config with { Steps = 1 });
+        Ranks.Run(1, communicator => TrainingLoop.Run(parent.Rank(trained, communicator), default));
+
+        using var child = Start(parent.Written[^1], config with { Seed = 99 }, data, out _);
+        Assert.Equal((1, trained.Sha256()), (child.Step, child.Sha256()));
+    }
+
+    [Fact]
+    public void The_start_is_not_saved_again_and_any_number_of_workers_continues_it()
+    {
+        _parent.Run(_config, workers: 1);
+        var longer = _config with { Steps = 2, CheckpointEvery = 1 };
+        using TrainingFolder whole = new(),
+            child = new();
+        whole.Run(longer, workers: 1);
+        Ranks.Run(2, communicator =>
+        {
+            using var replica = Start(_parent.Written[^1], longer, TestTrials.Modes, out _);
+            return TrainingLoop.Run(child.Rank(replica, communicator), default);
+        });
+        Assert.Equal((2, whole.StateHash), (Assert.Single(child.Written).Manifest.Step, child.StateHash));
+    }
+
+    [Theory]
+    [InlineData(2, -1, 0)]
+    [InlineData(1, 0, -1, 3)]
+    [InlineData(-1, 0, 1, 2, 3)]
+    public void Classes_keep_their_rows_by_name(params int[] oldClasses)
+    {
+        _parent.Run(_config, workers: 1);
+        string[] names = [.. oldClasses.Select(old => old < 0 ? "stars" : TestTrials.Modes.ClassNames[old])];
+        var data = LabelledImages.WithoutImages(names, 1, 32);
+        using var fresh = new TrainingReplica(_config, data, ComputeDevice.Cpu);
+        using var child = Start(_parent.Written[^1], _config, data, out var taken);
+        var old = Index(_parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash));
+        var (initial, started) = (Read(fresh), Read(child));
+
+        foreach (var (name, tensor) in started)
+        {
+            var (axis, shared) = name.Split('.') switch
+            {
+                ["generator", "layer1", "weight", ..] => (0, _config.Model.LatentDim),
+                ["discriminator", "layer1", "weight", ..] => (1, _config.Model.Channels),
+                _ => (-1, 0),
+            };
+            if (axis < 0)
+            {
+                Assert.Equal(old[name].Values.ToArray(), tensor.Values.ToArray());
+                continue;
+            }
+
+            foreach (var (row, oldClass) in Enumerable.Range(-shared, shared).Concat(oldClasses).Index())
+            {
+                var isNew = row >= shared && oldClass < 0;
+                var expected = isNew ? Row(initial[name], axis, row) : Row(old[name], axis, shared + oldClass);
+                Assert.Equal(expected, Row(tensor, axis, row));
+            }
+        }
+
+        Assert.Mentions(taken, "discriminator.layer1.weight", "rows", "stars");
+    }
+
+    [Fact]
+    public void An_own_network_with_one_more_class_keeps_the_rows_of_the_others()
+    {
+        var config = WithOwn("dcgan-generator.pt2", null);
+        using var other = new TrainingReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
+        var (rows, classes) = (config.Model.LatentDim + TestTrials.Modes.Classes, TestTrials.Modes.ClassNames);
+        var first = Read(other).Values.Single(one => one.Name.EndsWith(".weight") && one.Shape[0] == rows);
+        float[] values = [.. Enumerable.Range(0, first.Values.Length / rows * (rows - 1)).Select(i => (float)i)];
+        var smaller = new TensorRecord(first.Name, [rows - 1, .. first.Shape.Skip(1)], values);
+        var source = _parent.Checkpoints.Write(
+            new TrainingSnapshot(3, [smaller], []),
+            new CheckpointFacts("a/0", "", 1, "", new Dictionary<string, double>(), ClassNames: [.. classes.Skip(1)])
+        );
+
+        using var child = Start(source, config, TestTrials.Modes, out _);
+        Assert.Equal(Row(smaller, 0, 0), Row(Read(child)[first.Name], 0, 0));
+        Assert.Equal(Row(smaller, 0, rows - 2), Row(Read(child)[first.Name], 0, rows - 1));
+    }
+
+    [Fact]
+    public void Tensors_that_the_source_lacks_start_anew_and_other_networks_are_refused()
+    {
+        _parent.Run(_config with { EncoderHead = EncoderHead.None }, workers: 1);
+        var source = _parent.Written[^1];
+        var config = _config with { Optimizer = _config.Optimizer with { Average = 0.9 } };
+        using var fresh = new TrainingReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
+        using var child = Start(source, config, TestTrials.Modes, out var taken);
+        const string Head = "discriminator.encoder_head.weight";
+        var started = Read(child);
+        Assert.Mentions(taken, "test/0", Head);
+        Assert.Equal(Read(fresh)[Head].Values.ToArray(), started[Head].Values.ToArray());
+        Assert.Equal(
+            started["generator.layer2.weight"].Values.ToArray(),
+            started["generator.layer2.weight.average"].Values.ToArray()
+        );
+
+        var wider = _config with { Model = _config.Model with { Width = 8 } };
+        var misfit = new SourceCheckpoint(
+            source.Path,
+            SourceCheckpoint.OriginOf(source.Manifest),
+            wider,
+            TestTrials.Modes
+        );
+        Assert.Mentions(Assert.Throws<TrainingConfigException>(misfit.Describe).Message, "start_from", "model.width");
+        Assert.Throws<CheckpointException>(() =>
+            new SourceCheckpoint(source.Path, "1-other", config, TestTrials.Modes)
+        );
+    }
+
+    [Fact]
+    public void The_origin_depends_on_the_names_of_the_classes_but_not_on_the_trial()
+    {
+        _parent.Run(_config, workers: 1);
+        var manifest = _parent.Written[^1].Manifest;
+        var origin = SourceCheckpoint.OriginOf(manifest);
+        Assert.Equal(origin, SourceCheckpoint.OriginOf(manifest with { TrialId = "other/3", Epoch = 7 }));
+        Assert.NotEqual(
+            origin,
+            SourceCheckpoint.OriginOf(manifest with { ClassNames = [.. manifest.ClassNames!.Reverse()] })
+        );
+    }
+
+    private static TrainingConfig WithOwn(string generator, string? discriminator) =>
+        _config with
+        {
+            Model = _config.Model with
+            {
+                Generator = ExportedNetworks.PathOf(generator),
+                Discriminator = discriminator is null ? null : ExportedNetworks.PathOf(discriminator),
+            },
+        };
+
+    private static TrainingReplica Start(
+        WrittenCheckpoint source,
+        TrainingConfig config,
+        Dataset data,
+        out string taken
+    )
+    {
+        var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        taken = replica.StartFrom(
+            new SourceCheckpoint(source.Path, SourceCheckpoint.OriginOf(source.Manifest), config, data)
+        );
+        return replica;
+    }
+
+    private static Dictionary<string, TensorRecord> Read(TrainingReplica replica)
+    {
+        using var copy = new StateCopy(replica.State);
+        copy.CopyFrom(replica.State);
+        return Index(copy.ToSnapshot());
+    }
+
+    private static Dictionary<string, TensorRecord> Index(TrainingSnapshot snapshot) =>
+        snapshot.Weights.Concat(snapshot.Moments).ToDictionary(tensor => tensor.Name);
+
+    /// <summary>Lets libtorch select a row, so that the test shares no arithmetic with the code.</summary>
+    private static float[] Row(TensorRecord record, int axis, int row)
+    {
+        using var scope = TorchSharp.torch.NewDisposeScope();
+        var tensor = ComputeDevice.Cpu.From(record.Values.Span, [.. record.Shape]);
+        return [.. tensor.select(axis, row).contiguous().data<float>()];
+    }
+}
