@@ -24,6 +24,17 @@ internal sealed record ServerOptions
     /// <summary>The Redis server with the cluster's records. Null if the records are in the folder <see cref="Data"/>.</summary>
     public RedisSettings? Redis { get; init; }
 
+    /// <summary>The job whose tasks run the cluster's servers. Null for none.</summary>
+    public string? Job { get; init; }
+
+    /// <summary>Exchange address of the job's server that opens the records. Null for that server itself, and without a job.</summary>
+    public Uri? Leader { get; init; }
+
+    public bool IsLeader => Job is not null && Leader is null;
+
+    /// <summary>True if this server uses the folder <see cref="Data"/>.</summary>
+    public bool OpensRecords => Redis is null && Leader is null;
+
     /// <summary>Folder with specs, metrics, checkpoints and pictures, shared by all servers.</summary>
     public required string Results { get; init; }
 
@@ -90,12 +101,15 @@ internal sealed record ServerOptions
     public long UploadBytes { get; init; }
 
     /// <summary>
-    /// Folder of the classifiers and real images' features for evaluations. With Redis, there is no data folder, so they are in the results folder.
+    /// Folder of the classifiers and real images' features for evaluations. If some servers have no data folder, they are in the results folder.
     /// </summary>
     public string FeatureNets =>
-        Redis is null ? Path.Combine(Data, "feature-nets") : Path.Combine(Results, ".feature-nets");
+        Redis is null && Job is null ? Path.Combine(Data, "feature-nets") : Path.Combine(Results, ".feature-nets");
 
-    public Uri ApiAddress => At(ApiPort);
+    /// <summary>The API of a job is only for its own user, like that of any <c>divco run</c>.</summary>
+    public IPAddress ApiListen => Job is null ? Listen : IPAddress.Loopback;
+
+    public Uri ApiAddress => Job is null ? At(ApiPort) : new($"http://{ApiListen}:{ApiPort}");
 
     public Uri ExchangeAddress => At(ExchangePort);
 
@@ -104,7 +118,7 @@ internal sealed record ServerOptions
 
     /// <summary>True if other machines can connect to the server without TLS, or can call its API without a token.</summary>
     public bool IsInsecure =>
-        !IPAddress.IsLoopback(Listen) && (Tls is null || (Tokens is null && Role != ServerRole.Silo));
+        !IPAddress.IsLoopback(ApiListen) && (Tls is null || (Tokens is null && Role != ServerRole.Silo));
 
     public string GetSweepFolder(string sweep) => Path.Combine(Results, sweep);
 

@@ -19,7 +19,8 @@ internal static class ServerOptionsRules
         var tokens = TokensOf(configuration);
         var addresses = ListenAddresses.Resolve(
             configuration,
-            isSecure: tls is not null && (tokens is not null || settings.Role == ServerRole.Silo)
+            isSecure: tls is not null
+                && (tokens is not null || settings.Role == ServerRole.Silo || settings.Job is not null)
         );
         var ports = ServerPorts.Choose(configuration, addresses);
         var (devices, unusedGpus) =
@@ -35,8 +36,10 @@ internal static class ServerOptionsRules
             Role = settings.Role,
             Name = settings.Name,
             Cluster = settings.Cluster + (simulation is null ? "" : $"-{Simulation.Name}"),
-            Data = redis is null ? DataOf(configuration, own, results) : "",
+            Data = redis is null && settings.Leader is null ? DataOf(configuration, own, results) : "",
             Redis = redis,
+            Job = settings.Job,
+            Leader = Uri.TryCreate(settings.Leader, UriKind.Absolute, out var leader) ? leader : null,
             Results = results,
             Devices = devices,
             UnusedGpus = unusedGpus,
@@ -63,6 +66,16 @@ internal static class ServerOptionsRules
         if (isForHere && options is { IdleLimit: not null, Devices.Count: 0 })
         {
             configuration.AddError(nameof(settings.IdleMinutes), "requires a silo with devices");
+        }
+
+        if (options is { Job: not null } and ({ Tls: null } or { Redis: not null } or { Role: ServerRole.Gateway }))
+        {
+            configuration.AddError(nameof(settings.Job), "requires --tls, --storage folder, and --role all or silo");
+        }
+
+        if (settings.Leader is not null && options is not { Job: not null, Leader.Scheme: "https" })
+        {
+            configuration.AddError(nameof(settings.Leader), "must start with https://, and requires --job");
         }
 
         if (options.ReadyFile is { } ready)

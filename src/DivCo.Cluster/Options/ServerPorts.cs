@@ -36,7 +36,12 @@ internal static class ServerPorts
             var (name, port, _) in ports.Where(port => port.IsServed && port.Wanted is >= 0 and <= ushort.MaxValue)
         )
         {
-            var address = name == nameof(settings.AdminPort) ? addresses.AdminListen : addresses.Listen;
+            var address = name switch
+            {
+                nameof(settings.AdminPort) => addresses.AdminListen,
+                nameof(settings.ApiPort) when settings.Job is not null => IPAddress.Loopback,
+                _ => addresses.Listen,
+            };
             try
             {
                 var listener = port == 0 ? ListenOnFreePort(address) : Start(address, port);
@@ -60,7 +65,7 @@ internal static class ServerPorts
     /// Returns a listener on a free port below 32768. Linux uses higher ports for outgoing connections, so another process could take a higher port
     /// before this server listens on it. A claim keeps other servers from choosing the same port.
     /// </summary>
-    private static TcpListener ListenOnFreePort(IPAddress address)
+    public static TcpListener ListenOnFreePort(IPAddress address)
     {
         for (var attempt = 0; attempt < Attempts; attempt++)
         {

@@ -175,6 +175,12 @@ internal sealed class ServerSettings
     ]
     public int? StopAfterStep { get; init; }
 
+    [Description("Slurm job that this server belongs to; puts the API on loopback, without TLS; used by 'divco run'")]
+    public string? Job { get; init; }
+
+    [Description("Exchange address of the server that opens the records of --job (default: this server opens them)")]
+    public string? Leader { get; init; }
+
     /// <summary>Returns the user's folder for data that doesn't belong to a single results folder.</summary>
     public static string UserData() =>
         Path.Combine(

@@ -49,13 +49,16 @@ internal static class Server
 
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
         var warnings = options.Redis is { } redis ? await RedisCheck.Run(redis, cancellation) : [];
-        if (options.Redis is null)
+        if (options.OpensRecords)
         {
             RecordsFolder.Create(options.Data, options.Results);
         }
 
         // Without room for its records, the server would wait forever to join the cluster.
-        if (options is { Redis: null, Role: not ServerRole.Gateway } && !DiskRoom.Has(options.Data, DiskRoom.ForServer))
+        if (
+            options is { OpensRecords: true, Role: not ServerRole.Gateway }
+            && !DiskRoom.Has(options.Data, DiskRoom.ForServer)
+        )
         {
             throw new FolderStoreException(
                 $"the disk of {options.Data} is full; free some space, for example with 'divco delete SWEEP --results {options.Results}'"
@@ -104,21 +107,18 @@ internal static class Server
     }
 
     /// <summary>
-    /// Returns the secret key that the cluster's servers share. Servers with Redis and certificates don't need a shared key, so each of them
-    /// creates its own.
+    /// Returns the secret key that the cluster's servers share. Servers with certificates and without a data folder don't need a shared key, so
+    /// each of them creates its own.
     /// </summary>
     private static async Task<ClusterKey> LoadKey(ServerOptions options) =>
-        options.Redis is not { } redis
-            ? ClusterKey.ReadOrCreate(options.Data)
-            : new ClusterKey(
-                options.Tls is null
-                    ? await RedisCheck.GetOrSet(
-                        redis,
-                        $"{options.Cluster}/{options.Cluster}/key",
-                        ClusterKey.CreateToken()
-                    )
-                    : ClusterKey.CreateToken()
-            );
+        options switch
+        {
+            { OpensRecords: true } => ClusterKey.ReadOrCreate(options.Data),
+            { Redis: { } redis, Tls: null } => new(
+                await RedisCheck.GetOrSet(redis, $"{options.Cluster}/{options.Cluster}/key", ClusterKey.CreateToken())
+            ),
+            _ => new(ClusterKey.CreateToken()),
+        };
 
     /// <summary>Starts the server. If the start fails, marks the server as dead in the membership table.</summary>
     private static async Task Start(WebApplication app, CancellationToken cancellation)
@@ -157,7 +157,7 @@ internal static class Server
             options.Role,
             options.Role == ServerRole.Silo ? "elsewhere" : options.ApiAddress,
             options.Devices.Count,
-            options.Redis is null ? options.Data : "Redis",
+            options.OpensRecords ? options.Data : options.Leader?.ToString() ?? "Redis",
             options.Results
         );
         if (options.Simulation is { } simulation)
@@ -281,7 +281,8 @@ internal static class Server
                 {
                     ClusterId = options.Cluster,
                     SiloName = options.Name,
-                    HasDevices = options.Devices.Count > 0,
+                    IsControl = options.Job is null ? options.Devices.Count == 0 : options.IsLeader,
+                    NeedsControl = options.Job is not null,
                     Listen = options.Listen,
                     Advertise = options.Advertise,
                     SiloPort = options.SiloPort,
@@ -290,7 +291,14 @@ internal static class Server
             );
             _ = options.Redis is { } redis
                 ? silo.AddRedisStorage(redis)
-                : silo.AddFolderStorage(folder => folder.Path = options.Data);
+                : silo.AddFolderStorage(folder => folder.Path = options.Data, options.Job);
+            if (options.Leader is { } leader)
+            {
+                silo.Services.AddSingleton<IRecordStore>(services =>
+                    ActivatorUtilities.CreateInstance<LeaderStore>(services, leader, certificates!)
+                );
+            }
+
             _ = certificates is null ? silo.UseKey(key) : silo.UseTls(certificates);
             silo.Services.AddPlacementDirector<DevicePlacement, DevicePlacementDirector>();
         });
@@ -368,7 +376,7 @@ internal static class Server
             ActivatorUtilities.CreateInstance<AccessGate>(
                 provider,
                 [
-                    !IPAddress.IsLoopback(options.Listen),
+                    !IPAddress.IsLoopback(options.ApiListen),
                     .. (object[])(
                         options.Tokens is { } tokens
                             ? [ActivatorUtilities.CreateInstance<CurrentTokens>(provider, tokens)]

@@ -51,7 +51,9 @@ internal static class ServerEndpoints
             kestrel.Limits.Http2.KeepAlivePingTimeout = _pingTimeout;
             if (options.Role != ServerRole.Silo)
             {
-                kestrel.Listen(options.Listen, options.ApiPort, api => api.ServeApi(certificates));
+                kestrel.Listen(options.ApiListen, options.ApiPort, api =>
+                    api.ServeApi(options.Job is null ? certificates : null)
+                );
             }
 
             if (options.Role != ServerRole.Gateway)
@@ -92,7 +94,14 @@ internal static class ServerEndpoints
             app.MapPort(
                 port => port == options.ExchangePort,
                 options.Tls is null ? app.Services.GetRequiredService<ClusterKey>().RequireKey : null,
-                exchange => exchange.MapGradientExchange()
+                exchange =>
+                {
+                    exchange.MapGradientExchange();
+                    if (options.IsLeader)
+                    {
+                        LeaderStore.Map(exchange);
+                    }
+                }
             );
         }
 

@@ -11,7 +11,13 @@ namespace DivCo.Cluster.Server;
 /// services stop: the web server waits for open streams, which only the trials can end. Afterwards nothing can be lost any more, so the process ends
 /// soon, even if Redis or other servers don't answer.
 /// </summary>
-internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutdown> log) : IHostedLifecycleService
+/// <param name="members">Null with Redis.</param>
+internal sealed class DrainOnShutdown(
+    LocalDevices devices,
+    ServerOptions options,
+    ILogger<DrainOnShutdown> log,
+    FolderMembershipTable? members = null
+) : IHostedLifecycleService
 {
     public Task StartingAsync(CancellationToken cancellationToken)
     {
@@ -31,6 +37,15 @@ internal sealed class DrainOnShutdown(LocalDevices devices, ILogger<DrainOnShutd
     {
         await Drain(ServerShutdown.Handover);
         _ = ExitAfter(ServerShutdown.Leave);
+
+        // Slurm sends its signal to all servers at once. Those that follow this one need its records to leave the cluster.
+        using var patience = new CancellationTokenSource(ServerShutdown.Leave / 2);
+        while (
+            options.IsLeader && !patience.IsCancellationRequested && await members!.ReadLiveMembers() is { Count: > 1 }
+        )
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(100), CancellationToken.None);
+        }
     }
 
     private static async Task ExitAfter(TimeSpan limit)

@@ -46,7 +46,7 @@ internal static class Clustering
             collection.CollectionAge = TimeSpan.FromMinutes(10);
             collection.ActivationTimeout = TimeSpan.FromMinutes(30); // a sweep with an old record first reads its results folder
         });
-        ControlPlacement.AddTo(silo, options.HasDevices);
+        ControlPlacement.AddTo(silo, options.IsControl);
         silo.AddActivityPropagation();
         silo.Services.AddLogging(QuietOrleans);
         return silo;
@@ -116,8 +116,11 @@ internal sealed record ClusteringOptions
     /// <summary>The silo's name, unique in the cluster. Device ids start with this name.</summary>
     public required string SiloName { get; init; }
 
-    /// <summary>False for a control silo, which has no devices and runs the grains that lead sweeps and trials.</summary>
-    public bool HasDevices { get; init; } = true;
+    /// <summary>True for a control silo, which runs the grains that lead sweeps and trials.</summary>
+    public bool IsControl { get; init; }
+
+    /// <summary>True if other silos must not run these grains, even while there is no control silo.</summary>
+    public bool NeedsControl { get; init; }
 
     public IPAddress Listen { get; init; } = IPAddress.Loopback;
 

@@ -6,22 +6,22 @@ using Orleans.Runtime.Placement;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>
-/// Places a grain on a control silo (a silo without devices) if the cluster has one. The grain then doesn't have to move when a GPU node is
-/// drained.
+/// Places a grain on a control silo if the cluster has one: a silo without devices, or the leader of a job. The grain then doesn't have
+/// to move when a GPU node is drained.
 /// </summary>
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class ControlPlacementAttribute() : PlacementFilterAttribute(new ControlPlacement());
 
 internal sealed class ControlPlacement() : PlacementFilterStrategy(order: 0)
 {
-    private const string Devices = "devices",
+    private const string Role = "role",
         Build = "build";
 
-    /// <summary>Publishes this silo's build, and whether it has devices, so that other silos can place grains.</summary>
-    public static void AddTo(ISiloBuilder silo, bool hasDevices)
+    /// <summary>Publishes this silo's build, and whether it's a control silo, so that other silos can place grains.</summary>
+    public static void AddTo(ISiloBuilder silo, bool isControl)
     {
         silo.UseSiloMetadata(
-            new Dictionary<string, string> { [Devices] = hasDevices ? "some" : "none", [Build] = Product.Build }
+            new Dictionary<string, string> { [Role] = isControl ? "control" : "worker", [Build] = Product.Build }
         );
         silo.Services.AddPlacementFilter<ControlPlacement, ControlPlacementDirector>(ServiceLifetime.Singleton);
         silo.AddIncomingGrainCallFilter<ReturnToControl>();
@@ -35,20 +35,27 @@ internal sealed class ControlPlacement() : PlacementFilterStrategy(order: 0)
         return control.Count > 0 ? control : all;
     }
 
-    /// <summary>Returns whether a silo has no devices. False until the silo has sent its metadata.</summary>
-    public static bool IsControl(SiloMetadata silo) => silo.Metadata.GetValueOrDefault(Devices) == "none";
+    /// <summary>Returns whether a silo is a control silo. False until the silo has sent its metadata.</summary>
+    public static bool IsControl(SiloMetadata silo) => silo.Metadata.GetValueOrDefault(Role) == "control";
 
     /// <summary>Returns the version and commit of a silo. Empty until the silo has sent its metadata.</summary>
     public static string BuildOf(SiloMetadata silo) => silo.Metadata.GetValueOrDefault(Build) ?? "";
 }
 
-internal sealed class ControlPlacementDirector(ISiloMetadataCache metadata) : IPlacementFilterDirector
+internal sealed class ControlPlacementDirector(
+    ISiloMetadataCache metadata,
+    ILocalSiloDetails local,
+    ClusteringOptions options
+) : IPlacementFilterDirector
 {
     public IEnumerable<SiloAddress> Filter(
         PlacementFilterStrategy filterStrategy,
         PlacementTarget target,
         IEnumerable<SiloAddress> silos
-    ) => ControlPlacement.Prefer(silos, silo => ControlPlacement.IsControl(metadata.GetSiloMetadata(silo)));
+    ) => options.NeedsControl ? silos.Where(IsControl) : ControlPlacement.Prefer(silos, IsControl);
+
+    private bool IsControl(SiloAddress silo) =>
+        silo.Equals(local.SiloAddress) ? options.IsControl : ControlPlacement.IsControl(metadata.GetSiloMetadata(silo));
 }
 
 /// <summary>

@@ -14,6 +14,9 @@ internal sealed record Machine(string Host, string Boot, string Network)
             File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim(),
             new FileInfo("/proc/self/ns/net").LinkTarget ?? ""
         );
+
+    /// <summary>Returns the identity of a server in a job. All nodes of a job count as one machine, because only its leader opens the records.</summary>
+    public static Machine InJob(string job) => new(Environment.MachineName, job, "");
 }
 
 internal enum JoinDecision

@@ -170,6 +170,21 @@ public sealed class ServerConfigurationTests : IDisposable
         }
     }
 
+    [Fact]
+    public void Only_the_leader_of_a_job_opens_the_records_and_neither_works_without_TLS()
+    {
+        (string, string)[] job = [("job", "7"), ("devices", "cpu:0"), ("tls", _folder.Path)];
+        Assert.True(
+            ServerOptionsRules.Resolve(Typed(job)) is { IsLeader: true, OpensRecords: true, ApiAddress.Scheme: "http" }
+        );
+        var follower = ServerOptionsRules.Resolve(Typed([.. job, ("leader", "https://10.0.0.1:7401")]));
+        Assert.True(follower is { IsLeader: false, OpensRecords: false, Data: "" });
+
+        var plain = Typed([.. job[..2], ("leader", "http://10.0.0.1:7401")]);
+        Assert.Null(ServerOptionsRules.Resolve(plain));
+        Assert.Mentions(string.Join('\n', plain.Errors), "--job", "--tls", "--leader", "https://");
+    }
+
     public void Dispose() => _folder.Dispose();
 
     private string File(string text)

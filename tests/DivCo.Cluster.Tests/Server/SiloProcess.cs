@@ -26,7 +26,7 @@ internal static class SiloProcess
             new ClusteringOptions
             {
                 SiloName = arguments[1],
-                HasDevices = !arguments[1].StartsWith(Control, StringComparison.Ordinal),
+                IsControl = arguments[1].StartsWith(Control, StringComparison.Ordinal),
                 SiloPort = int.Parse(arguments[2], CultureInfo.InvariantCulture),
                 GatewayPort = int.Parse(arguments[3], CultureInfo.InvariantCulture),
                 Version = arguments[4],

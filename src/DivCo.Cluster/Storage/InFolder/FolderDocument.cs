@@ -3,29 +3,30 @@ using System.Text.Json;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>A record that holds one small JSON document, always replaced as a whole.</summary>
-internal sealed class FolderDocument<T>(FolderStore store, RecordKey key)
+internal sealed class FolderDocument<T>(IRecordStore store, RecordKey key)
     where T : class, new()
 {
     private const int MaxAttempts = 1000;
 
-    public T Read() => Parse(store.Read(key));
+    public async Task<T> Read() => Parse(await store.Read(key));
 
     /// <summary>
     /// Applies <paramref name="change"/> to the newest document and writes the result. Retries if another process has written in between. If
     /// <paramref name="change"/> returns false, this method writes nothing and returns false too.
     /// </summary>
-    public bool TryChange(Func<T, bool> change)
+    public async Task<bool> TryChange(Func<T, bool> change)
     {
         for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
-            var record = store.Read(key);
+            var record = await store.Read(key);
             var document = Parse(record);
             if (!change(document))
             {
                 return false;
             }
 
-            if (store.TryWrite(key, record.Version, JsonSerializer.SerializeToUtf8Bytes(document, StateJson.Options)))
+            var changed = JsonSerializer.SerializeToUtf8Bytes(document, StateJson.Options);
+            if (await store.TryWrite(key, record.Version, changed))
             {
                 return true;
             }

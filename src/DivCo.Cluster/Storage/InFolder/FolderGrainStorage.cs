@@ -6,14 +6,14 @@ using Orleans.Storage;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>Orleans grain storage in JSON records. The ETag is the record's version, so only one of two duplicate activations can write.</summary>
-internal sealed class FolderGrainStorage(FolderStore store, IActivatorProvider activators) : IGrainStorage
+internal sealed class FolderGrainStorage(IRecordStore store, IActivatorProvider activators) : IGrainStorage
 {
     internal const string Table = "state";
 
     public async Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
         var key = KeyOf(stateName, grainId);
-        var record = await Task.Run(() => store.Read(key));
+        var record = await store.Read(key);
         try
         {
             grainState.State = record.Value is null
@@ -57,12 +57,12 @@ internal sealed class FolderGrainStorage(FolderStore store, IActivatorProvider a
         var expected = string.IsNullOrEmpty(etag)
             ? 0
             : long.Parse(etag, NumberStyles.None, CultureInfo.InvariantCulture);
-        if (await Task.Run(() => store.TryWrite(key, expected, value)))
+        if (await store.TryWrite(key, expected, value))
         {
             return ETagOf(expected + 1);
         }
 
-        var newest = ETagOf(await Task.Run(() => store.Read(key).Version));
+        var newest = ETagOf((await store.Read(key)).Version);
         throw new InconsistentStateException(
             $"Another activation of grain {grainId} has written the state '{stateName}': found version {newest}, expected {expected}.",
             newest,

@@ -12,7 +12,12 @@ namespace DivCo.Cluster.Storage;
 /// </summary>
 internal static class FolderHosting
 {
-    public static ISiloBuilder AddFolderStorage(this ISiloBuilder silo, Action<FolderOptions> configure)
+    /// <param name="job">The job that the silo belongs to. Null for none. The silos of a job use no file locks.</param>
+    public static ISiloBuilder AddFolderStorage(
+        this ISiloBuilder silo,
+        Action<FolderOptions> configure,
+        string? job = null
+    )
     {
         AddFolderMembership(silo.Services, configure);
         silo.AddReminders();
@@ -22,7 +27,14 @@ internal static class FolderHosting
                 ActivatorUtilities.CreateInstance<FolderGrainStorage>(services)
             )
             .AddSingleton<IJournal, FolderJournal>()
-            .AddSingleton<MemberLocks>()
+            .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MachineCheck>();
+        if (job is not null)
+        {
+            silo.Services.AddSingleton(Machine.InJob(job));
+            return silo;
+        }
+
+        silo.Services.AddSingleton<MemberLocks>()
             .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MembershipChangeLock>()
             .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MemberLiveness>();
         return silo;
@@ -42,6 +54,7 @@ internal static class FolderHosting
         services
             .Configure(configure)
             .AddSingleton(provider => new FolderStore(provider.GetRequiredService<IOptions<FolderOptions>>().Value))
+            .AddSingleton<IRecordStore>(provider => provider.GetRequiredService<FolderStore>())
             .AddSingleton<FolderMembershipTable>();
     }
 }

@@ -4,13 +4,21 @@ using Orleans.Configuration;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>Orleans' membership table in one record, so that rows and table version are always read and written together.</summary>
-internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterOptions> cluster, TimeProvider time)
-    : IMembershipTable
+/// <param name="job">The result of <see cref="Machine.InJob"/>. Null outside of a job.</param>
+internal sealed class FolderMembershipTable(
+    IRecordStore store,
+    IOptions<ClusterOptions> cluster,
+    TimeProvider time,
+    Machine? job = null
+) : IMembershipTable
 {
     private readonly FolderDocument<MembershipDocument> _document = new(
         store,
         new RecordKey("membership", cluster.Value.ClusterId)
     );
+
+    /// <summary>The machine or the job that this process belongs to.</summary>
+    public Machine Here { get; } = job ?? Machine.Here;
 
     public Task InitializeMembershipTable(bool tryInitTableVersion) => Task.CompletedTask;
 
@@ -19,15 +27,15 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
     public Task<MembershipTableData> ReadRow(SiloAddress key) => Read(row => row.Silo == key.ToParsableString());
 
     public Task<bool> InsertRow(MembershipEntry entry, TableVersion tableVersion) =>
-        TryChange(document =>
-            MachineRules.MayJoin(Machine.Here, document.Members)
+        _document.TryChange(document =>
+            MachineRules.MayJoin(Here, document.Members)
             && document.TableVersion.VersionEtag == tableVersion.VersionEtag
             && document.Find(entry.SiloAddress) is null
-            && Put(document, MembershipRow.Of(entry) with { Machine = Machine.Here }, tableVersion)
+            && Put(document, MembershipRow.Of(entry) with { Machine = Here }, tableVersion)
         );
 
     public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion) =>
-        TryChange(document =>
+        _document.TryChange(document =>
             document.TableVersion.VersionEtag == tableVersion.VersionEtag
             && document.Find(entry.SiloAddress) is { } row
             && row.ETag == etag
@@ -35,7 +43,7 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
         );
 
     public Task UpdateIAmAlive(MembershipEntry entry) =>
-        TryChange(document =>
+        _document.TryChange(document =>
         {
             // A heartbeat keeps the table's version and the row's ETag. The heartbeat therefore never conflicts with a real change that another silo
             // makes.
@@ -50,7 +58,7 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
         });
 
     public Task CleanupDefunctSiloEntries(DateTimeOffset beforeDate) =>
-        TryChange(document =>
+        _document.TryChange(document =>
             document.Members.RemoveAll(row =>
                 row.Status != SiloStatus.Active
                 && row.Suspicions.Select(vote => vote.At).Append(row.AliveAt).Append(row.StartedAt).Max()
@@ -60,7 +68,7 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
 
     public Task DeleteMembershipTableEntries(string clusterId) =>
         clusterId == cluster.Value.ClusterId
-            ? TryChange(document =>
+            ? _document.TryChange(document =>
             {
                 document.Members.Clear();
                 document.Version++;
@@ -70,7 +78,7 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
 
     /// <summary>Returns the members that aren't marked dead.</summary>
     public async Task<IReadOnlyList<MembershipRow>> ReadLiveMembers() =>
-        [.. (await Task.Run(_document.Read)).Members.Where(row => row.Status != SiloStatus.Dead)];
+        [.. (await _document.Read()).Members.Where(row => row.Status != SiloStatus.Dead)];
 
     /// <summary>
     /// Marks members as dead if <paramref name="isDead"/> returns true for them, all in one change. Returns the members that it marked.
@@ -78,7 +86,7 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
     public async Task<IReadOnlyList<MembershipRow>> MarkDead(Func<MembershipRow, bool> isDead, SiloAddress by)
     {
         List<MembershipRow> dead = [];
-        await TryChange(document =>
+        await _document.TryChange(document =>
         {
             dead = document.Members.Where(row => row.Status != SiloStatus.Dead && isDead(row)).ToList();
             var version = document.Version + 1;
@@ -97,11 +105,9 @@ internal sealed class FolderMembershipTable(FolderStore store, IOptions<ClusterO
         return true;
     }
 
-    private Task<bool> TryChange(Func<MembershipDocument, bool> change) => Task.Run(() => _document.TryChange(change));
-
     private async Task<MembershipTableData> Read(Func<MembershipRow, bool> wanted)
     {
-        var document = await Task.Run(_document.Read);
+        var document = await _document.Read();
         return new MembershipTableData(
             [.. document.Members.Where(wanted).Select(row => row.ToTuple())],
             document.TableVersion

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>Orleans' reminder table in one record.</summary>
-internal sealed class FolderReminderTable(FolderStore store) : IReminderTable
+internal sealed class FolderReminderTable(IRecordStore store) : IReminderTable
 {
     private readonly FolderDocument<ReminderDocument> _document = new(store, new RecordKey("reminders", "all"));
 
@@ -18,39 +18,33 @@ internal sealed class FolderReminderTable(FolderStore store) : IReminderTable
     public async Task<string?> UpsertRow(ReminderEntry entry)
     {
         var etag = 0L;
-        await Task.Run(() =>
-            _document.TryChange(document =>
-            {
-                etag = ++document.LastETag;
-                document.Rows.RemoveAll(row => row.Is(entry.GrainId, entry.ReminderName));
-                document.Rows.Add(ReminderRow.From(entry, etag));
-                return true;
-            })
-        );
+        await _document.TryChange(document =>
+        {
+            etag = ++document.LastETag;
+            document.Rows.RemoveAll(row => row.Is(entry.GrainId, entry.ReminderName));
+            document.Rows.Add(ReminderRow.From(entry, etag));
+            return true;
+        });
         return etag.ToString(CultureInfo.InvariantCulture);
     }
 
     public Task<bool> RemoveRow(GrainId grainId, string reminderName, string eTag) =>
-        Task.Run(() =>
-            _document.TryChange(document =>
-                document.Rows.RemoveAll(row =>
-                    row.Is(grainId, reminderName) && row.ETag.ToString(CultureInfo.InvariantCulture) == eTag
-                ) > 0
-            )
+        _document.TryChange(document =>
+            document.Rows.RemoveAll(row =>
+                row.Is(grainId, reminderName) && row.ETag.ToString(CultureInfo.InvariantCulture) == eTag
+            ) > 0
         );
 
     public Task TestOnlyClearTable() =>
-        Task.Run(() =>
-            _document.TryChange(document =>
-            {
-                document.Rows.Clear();
-                return true;
-            })
-        );
+        _document.TryChange(document =>
+        {
+            document.Rows.Clear();
+            return true;
+        });
 
     private async Task<List<ReminderEntry>> Rows(Func<ReminderEntry, bool> wanted)
     {
-        var document = await Task.Run(_document.Read);
+        var document = await _document.Read();
         return [.. document.Rows.Select(row => row.ToEntry()).Where(wanted)];
     }
 

@@ -15,7 +15,7 @@ namespace DivCo.Cluster.Storage;
 /// are based on them. So if a writer was paused while other processes wrote, the new name is taken or the writer's temporary file is gone. Either
 /// way, the writer can't reuse the number of a removed version. There are no locks, so a paused process doesn't block others.
 /// </remarks>
-internal sealed class FolderStore
+internal sealed class FolderStore : IRecordStore
 {
     private const int VersionsKept = 2;
     private const int MaxAttempts = 1000;
@@ -122,6 +122,11 @@ internal sealed class FolderStore
         return true;
     }
 
+    Task<FolderRecord> IRecordStore.Read(RecordKey key) => Task.Run(() => Read(key));
+
+    Task<bool> IRecordStore.TryWrite(RecordKey key, long expected, byte[]? value) =>
+        Task.Run(() => TryWrite(key, expected, value));
+
     /// <summary>Returns the numbers of a record's versions above <paramref name="after"/>, in ascending order.</summary>
     public IReadOnlyList<long> VersionsAfter(RecordKey key, long after) =>
         [.. Versions(Path.Combine(_root, key.RelativePath)).Where(version => version > after).Order()];
@@ -206,6 +211,16 @@ internal sealed class FolderStore
 
     private static long ParseNumber(string digits) =>
         long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : 0;
+}
+
+/// <summary>The records of a <see cref="FolderStore"/>, which this process or another one has opened.</summary>
+internal interface IRecordStore
+{
+    /// <inheritdoc cref="FolderStore.Read"/>
+    Task<FolderRecord> Read(RecordKey key);
+
+    /// <inheritdoc cref="FolderStore.TryWrite" path="/summary"/>
+    Task<bool> TryWrite(RecordKey key, long expected, byte[]? value);
 }
 
 internal sealed class FolderOptions

@@ -17,12 +17,11 @@ internal sealed class MemberLiveness(
     private static readonly TimeSpan WatchPeriod = TimeSpan.FromMilliseconds(250);
     private readonly CancellationTokenSource _stop = new();
     private MemberLock? _lock;
-    private bool _hasLoggedWait;
     private Task _watch = Task.CompletedTask;
 
     public void Participate(ISiloLifecycle lifecycle)
     {
-        lifecycle.Subscribe(nameof(MemberLiveness), ServiceLifecycleStage.First + 1, Join, Leave);
+        lifecycle.Subscribe(nameof(MemberLiveness), MachineCheck.Stage + 1, Join, Leave);
         lifecycle.Subscribe(nameof(MemberLiveness), ServiceLifecycleStage.Active, StartWatch, StopWatch);
     }
 
@@ -35,7 +34,6 @@ internal sealed class MemberLiveness(
     private async Task Join(CancellationToken cancellation)
     {
         using var tick = new PeriodicTimer(WatchPeriod, time);
-        await CheckOtherMachines(tick, cancellation);
         _lock = locks.Acquire(local.Name, local.SiloAddress);
         await MarkDeadMembers();
         while (locks.AreMissing)
@@ -52,47 +50,6 @@ internal sealed class MemberLiveness(
         )
         {
             throw MemberLocks.NameIsTaken(local.Name);
-        }
-    }
-
-    /// <summary>Waits until it's certain that no server on another machine uses the records.</summary>
-    /// <exception cref="ClusterRefusalException">A server on another machine uses the records.</exception>
-    private async Task CheckOtherMachines(PeriodicTimer tick, CancellationToken cancellation)
-    {
-        var start = time.GetTimestamp();
-        var first = await table.ReadLiveMembers();
-        while (true)
-        {
-            var (verdict, reason) = MachineRules.Decide(
-                Machine.Here,
-                local.SiloAddress,
-                first,
-                await table.ReadLiveMembers(),
-                row => locks.MayBeAlive(row.Name, row.Address),
-                time.GetElapsedTime(start)
-            );
-            switch (verdict)
-            {
-                case JoinDecision.Join:
-                    await table.MarkDead(row => MachineRules.IsElsewhere(Machine.Here, row), local.SiloAddress);
-                    return;
-                case JoinDecision.Refuse when locks.AreMissing:
-                    // A missing lock file doesn't prove that a server is dead: if somebody deleted the file, the live server soon creates it
-                    // again.
-                    await tick.WaitForNextTickAsync(cancellation);
-                    break;
-                case JoinDecision.Refuse:
-                    throw new ClusterRefusalException(reason);
-                default:
-                    if (!_hasLoggedWait)
-                    {
-                        _hasLoggedWait = true;
-                        log.LogWarning("{Reason}", reason);
-                    }
-
-                    await tick.WaitForNextTickAsync(cancellation);
-                    break;
-            }
         }
     }
 
