@@ -29,7 +29,7 @@ internal static class CommandTree
                 InitCommand.File,
                 InitCommand.Crop,
             }.WithAction(invoke, InitCommand.RunAsync),
-            new Command("run", "Train a sweep on this machine, without a running cluster.")
+            new Command("run", "Train a sweep on this machine or in a Slurm job, without a cluster.")
             {
                 Arguments.File,
                 Arguments.Processes,

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using DivCo.Cli;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Training.Torch;
 
@@ -30,16 +31,20 @@ if (parsed.GetResult(ServeCommand.NoRestart) is { Implicit: false })
 }
 
 // The first signal shuts the command down cleanly. A second signal kills divco immediately; its servers notice that and exit too.
+// Slurm may send a warning and then SIGTERM, so in a job only Ctrl-C counts as a second signal.
 using var cancel = new CancellationTokenSource();
 void Cancel(PosixSignalContext signal)
 {
-    signal.Cancel = !cancel.IsCancellationRequested;
+    signal.Cancel =
+        !cancel.IsCancellationRequested || (SlurmJob.Current is not null && signal.Signal != PosixSignal.SIGINT);
     cancel.Cancel();
 }
 
 using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Cancel);
 using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Cancel);
 using var hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, Cancel);
+using var user1 = PosixSignalRegistration.Create((PosixSignal)10, Cancel); // SIGUSR1 and SIGUSR2, the usual warnings of sbatch --signal
+using var user2 = PosixSignalRegistration.Create((PosixSignal)12, Cancel);
 
 using var trace = CommandTrace.Start();
 return (int)await CommandTree.RunAsync(parsed, terminal, cancel.Token);

@@ -36,7 +36,7 @@ public static class PrivateFolder
             && Status(CurrentFolder, Encoding.UTF8.GetBytes(path + "\0"), NoFollow, ModeAndOwner, status) == 0
             && BitConverter.ToUInt32(status, OwnerAt) == UserId()
             && new DirectoryInfo(path).LinkTarget is null
-            && File.GetUnixFileMode(path) == Owner;
+            && (File.GetUnixFileMode(path) & ~UnixFileMode.SetGroup) == Owner; // a folder inherits this bit, for example in a pod's volume
     }
 
     [DllImport("libc", EntryPoint = "geteuid")]

@@ -76,15 +76,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         using var connection = new ClusterConnection(servers.Addresses[0], Credentials.None);
         await new ExclusiveSweep(connection, servers, id, terminal).StartAsync(spec, cancel, fresh: true);
         Sweep? last = null;
-        await foreach (
-            var sweep in new SweepFollower(
-                id,
-                () => servers.Addresses,
-                Credentials.None,
-                ServerGroup.OutageTimeout,
-                TimeProvider.System
-            ).FollowAsync(cancel)
-        )
+        await foreach (var sweep in servers.FollowAsync(id, cancel))
         {
             last = sweep;
         }

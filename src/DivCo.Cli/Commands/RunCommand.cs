@@ -16,20 +16,52 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class RunCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        SlurmJob.Current is { } job
+            ? JobRun.RunAsync(job, arguments, terminal, cancel)
+            : RunHereAsync(arguments, terminal, cancel);
+
+    /// <summary>Checks the sweep, its networks and its images. Returns null after it has printed errors.</summary>
+    public static async Task<SweepSpec?> CheckAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        // 1. Check the sweep, the images and the devices before starting a server.
         var written = SpecInput.Load(arguments);
         var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
         var given = SpecInput.Read(file, terminal);
         if (!written.HasUsableDataset)
         {
-            return ExitCode.Usage;
+            return null;
         }
 
         // Check the images even if the networks have errors, to show all errors at once.
         var (imageCheckCode, _) = await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true);
-        if (given is not { } spec || imageCheckCode != ExitCode.Ok)
+        return imageCheckCode == ExitCode.Ok ? given : null;
+    }
+
+    /// <param name="isFirst">True for the server that gets --port.</param>
+    public static LocalServerOptions CreateServer(
+        ParseResult arguments,
+        ResultsFolder folder,
+        string name,
+        string devices,
+        bool isFirst
+    ) =>
+        new(
+            arguments.GetValue(Arguments.ServerPath),
+            name,
+            folder.Path,
+            devices,
+            folder.Log(name),
+            folder.ReadyFile(name)
+        )
+        {
+            ApiPort = isFirst ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
+            ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts ? ["--allowed-hosts", hosts] : [],
+        };
+
+    private static async Task<ExitCode> RunHereAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        // 1. Check the sweep, the images and the devices before starting a server.
+        if (await CheckAsync(arguments, terminal, cancel) is not { } spec)
         {
             return ExitCode.Usage;
         }
@@ -45,7 +77,6 @@ internal static class RunCommand
             cancel
         );
         CheckDevices(complete, devices.Sum(each => each.Count), $"--processes {processes} --devices {devices[0]}");
-        var id = SpecInput.Id(arguments, spec);
 
         // 2. Start the servers.
         using var folder = new ResultsFolder(arguments.GetValue(Arguments.Results)!);
@@ -55,31 +86,28 @@ internal static class RunCommand
             terminal.WriteInfo,
             cancel
         );
-        var options = devices.Select(
-            (each, i) =>
-                new LocalServerOptions(
-                    arguments.GetValue(Arguments.ServerPath),
-                    $"silo-{i}",
-                    folder.Path,
-                    $"{each}",
-                    folder.Log($"silo-{i}"),
-                    folder.ReadyFile($"silo-{i}")
-                )
-                {
-                    ApiPort = i == 0 ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
-                    ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts
-                        ? ["--allowed-hosts", hosts]
-                        : [],
-                }
-        );
+        var options = devices.Select((each, i) => CreateServer(arguments, folder, $"silo-{i}", $"{each}", i == 0));
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";
         terminal.WriteInfo(
             $"starting {Display.Count(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
+        return await TrainAsync(spec, SpecInput.Id(arguments, spec), servers, folder, arguments, terminal, cancel);
+    }
 
-        // 3. Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
+    /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
+    public static async Task<ExitCode> TrainAsync(
+        SweepSpec spec,
+        string id,
+        ServerGroup servers,
+        ResultsFolder folder,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
         using (var connection = new ClusterConnection(servers.Addresses[0], Credentials.None))
         {
@@ -94,7 +122,7 @@ internal static class RunCommand
             await ShowBoardAsync(connection.Address, $"sweeps/{id}", terminal, cancel);
         }
 
-        // 4. Follow the sweep. Ctrl-C stops the sweep and waits until its trials have saved checkpoints.
+        // Follow the sweep. Ctrl-C stops the sweep and waits until its trials have saved checkpoints.
         using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(servers.GaveUp);
         var stopping = Task.CompletedTask;
         using var onCancel = cancel.Register(() =>
@@ -105,14 +133,7 @@ internal static class RunCommand
         try
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = new SweepFollower(
-                id,
-                () => servers.Addresses,
-                Credentials.None,
-                ServerGroup.OutageTimeout,
-                TimeProvider.System
-            ).FollowAsync(giveUp.Token);
-            revisions = ChangedFile.WatchAsync(revisions, earlier, terminal.WriteInfo);
+            var revisions = ChangedFile.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
             if (decisions.Unanswered is { } trial && !cancel.IsCancellationRequested)
@@ -145,7 +166,9 @@ internal static class RunCommand
         catch (Exception end) when (giveUp.IsCancellationRequested && end is OperationCanceledException or RpcException)
         {
             throw new CommandException(
-                ExitCode.Failed,
+                servers.Failure is { ExitCode: 0 } && cancel.IsCancellationRequested
+                    ? ExitCode.Cancelled
+                    : ExitCode.Failed,
                 servers.Failure is { } failure
                     ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {BuildContinueCommand(arguments, id)}"
                     : $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
@@ -217,7 +240,7 @@ internal static class RunCommand
             ? word
             : $"'{word.Replace("'", "'\\''", StringComparison.Ordinal)}'";
 
-    private static void CheckDevices(SweepSpec complete, int available, string source)
+    public static void CheckDevices(SweepSpec complete, int available, string source)
     {
         if (available < complete.Resources.Workers)
         {
@@ -255,6 +278,8 @@ internal static class RunCommand
             terminal.WriteError($"{sweep.Id} failed: {sweep.Status.Reason}; logs: {folder.Log("*")}");
         }
 
-        return cancelled ? ExitCode.Cancelled : SweepCommands.GetExitCode(sweep);
+        return cancelled && sweep.Status.State != State.Succeeded
+            ? ExitCode.Cancelled
+            : SweepCommands.GetExitCode(sweep);
     }
 }

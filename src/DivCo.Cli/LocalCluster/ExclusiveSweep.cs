@@ -102,15 +102,7 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
         deadline.CancelAfter(ServerGroup.StopTimeout);
         try
         {
-            return await new SweepFollower(
-                id,
-                () => servers.Addresses,
-                Credentials.None,
-                ServerGroup.OutageTimeout,
-                TimeProvider.System
-            )
-                .FollowAsync(deadline.Token)
-                .LastAsync(deadline.Token);
+            return await servers.FollowAsync(id, deadline.Token).LastAsync(deadline.Token);
         }
         catch (Exception late)
             when (!cancel.IsCancellationRequested

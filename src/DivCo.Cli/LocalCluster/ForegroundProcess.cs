@@ -21,17 +21,7 @@ internal static class ForegroundProcess
         }
         catch (OperationCanceledException)
         {
-            Signals.Terminate(process.Id);
-            using var timeout = new CancellationTokenSource(ServerShutdown.Longest);
-            try
-            {
-                await process.WaitForExitAsync(timeout.Token);
-            }
-            catch (OperationCanceledException)
-            {
-                process.Kill(entireProcessTree: true);
-                await process.WaitForExitAsync(CancellationToken.None);
-            }
+            await Signals.StopAsync(process, ServerShutdown.Longest);
         }
 
         return (ExitCode)process.ExitCode;

@@ -13,10 +13,11 @@ internal sealed class ResultsFolder : IDisposable
     /// </summary>
     private const string Holder = "run.holder";
 
-    private readonly FileStream _lock;
+    private readonly FileStream? _lock;
 
+    /// <param name="locks">False for the tasks of a job, which share the folder. Their leader's server keeps other runs out.</param>
     /// <exception cref="CommandException">The folder can't be written, or another divco run uses it.</exception>
-    public ResultsFolder(string path)
+    public ResultsFolder(string path, bool locks = true)
     {
         Path = System.IO.Path.GetFullPath(path);
         try
@@ -27,6 +28,11 @@ internal sealed class ResultsFolder : IDisposable
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
             throw new CommandException(ExitCode.Usage, $"--results {path}: cannot be written: {failure.Message}");
+        }
+
+        if (!locks)
+        {
+            return;
         }
 
         try
@@ -52,7 +58,7 @@ internal sealed class ResultsFolder : IDisposable
 
     public string ReadyFile(string server) => System.IO.Path.Combine(PathOf("run"), server + ".json");
 
-    public void Dispose() => _lock.Dispose();
+    public void Dispose() => _lock?.Dispose();
 
     /// <summary>Returns the first unused name of results-2, results-3 and so on.</summary>
     private static string FindUnusedName(string path) =>

@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -19,15 +21,16 @@ internal sealed class ServerGroup : IAsyncDisposable
     private readonly ConcurrentDictionary<string, Uri> _addresses = [];
     private readonly List<Task> _supervisors = [];
     private readonly Action<string> _log;
+    private readonly CancellationToken _interrupted;
     private int _crashes;
 
-    private ServerGroup(Action<string> log) => _log = log;
+    private ServerGroup(Action<string> log, CancellationToken interrupted) => (_log, _interrupted) = (log, interrupted);
 
     /// <summary>API addresses of the running servers, ordered by server name.</summary>
     public IReadOnlyList<Uri> Addresses =>
         [.. _addresses.OrderBy(entry => entry.Key, StringComparer.Ordinal).Select(entry => entry.Value)];
 
-    /// <summary>Cancelled when a server has crashed too often to restart it again. <see cref="Failure"/> contains the reason.</summary>
+    /// <summary>Cancelled when a server has ended and isn't restarted. <see cref="Failure"/> contains the reason.</summary>
     public CancellationToken GaveUp => _gaveUp.Token;
 
     public ServerEndedException? Failure { get; private set; }
@@ -48,7 +51,7 @@ internal sealed class ServerGroup : IAsyncDisposable
         CancellationToken cancel
     )
     {
-        var group = new ServerGroup(log);
+        var group = new ServerGroup(log, cancel);
         try
         {
             var first = servers
@@ -82,6 +85,12 @@ internal sealed class ServerGroup : IAsyncDisposable
         }
     }
 
+    /// <inheritdoc cref="SweepFollower.FollowAsync"/>
+    public IAsyncEnumerable<Sweep> FollowAsync(string id, CancellationToken cancel) =>
+        new SweepFollower(id, () => Addresses, Credentials.None, OutageTimeout, TimeProvider.System).FollowAsync(
+            cancel
+        );
+
     /// <summary>Stops all servers, including those that are still starting.</summary>
     public async ValueTask DisposeAsync()
     {
@@ -108,6 +117,12 @@ internal sealed class ServerGroup : IAsyncDisposable
                 if (!firstReady.Task.IsCompletedSuccessfully)
                 {
                     throw ended;
+                }
+
+                // Slurm and systemd send their signal to all processes.
+                if (_interrupted.IsCancellationRequested && ended.ExitCode == 0)
+                {
+                    throw new ServerEndedException($"server {server.Name} got the signal too, and has shut down", 0);
                 }
 
                 if (!RestartPolicy.Allows(crashTimes))

@@ -21,6 +21,9 @@ internal sealed record LocalServerOptions(
     /// <summary>Port of the API and the pages. 0 for any free port.</summary>
     public int ApiPort { get; init; }
 
+    /// <summary>Port of the gradient exchange. 0 for any free port.</summary>
+    public int ExchangePort { get; init; }
+
     /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
     public int? StopAfterStep { get; init; }
 
@@ -46,9 +49,9 @@ internal sealed class ServerProcess : IDisposable
     public const string NoRestart = "--no-restart";
 
     // A shell sends the server's output to the log file, so that the log is complete even if divco is killed. With exec, the server replaces the shell.
-    // With setsid, the server doesn't get the terminal's Ctrl-C.
+    // With setsid, the server doesn't get the terminal's Ctrl-C. It ignores the warnings that Slurm may send to all processes of a job.
     private const string Launch =
-        """log=$1; shift; command -v setsid >/dev/null && set -- setsid "$@"; exec "$@" >>"$log" 2>&1 </dev/null""";
+        """log=$1; shift; trap '' USR1 USR2; command -v setsid >/dev/null && set -- setsid "$@"; exec "$@" >>"$log" 2>&1 </dev/null""";
 
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
@@ -66,7 +69,6 @@ internal sealed class ServerProcess : IDisposable
 
     public static ServerProcess Start(LocalServerOptions options)
     {
-        Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
         // Without this folder, the server could never report that it's ready.
         Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
         Deletion.Delete(new WorkingFile(options.ReadyFile));
@@ -89,7 +91,7 @@ internal sealed class ServerProcess : IDisposable
             "--api-port",
             $"{options.ApiPort}",
             "--exchange-port",
-            "0",
+            $"{options.ExchangePort}",
             "--silo-port",
             "0",
             "--gateway-port",
@@ -116,7 +118,7 @@ internal sealed class ServerProcess : IDisposable
     }
 
     /// <summary>Waits until the server has joined the cluster and is ready.</summary>
-    /// <returns>The address of its API.</returns>
+    /// <returns>The address of its API. For a server without an API, that of its admin port.</returns>
     /// <exception cref="ServerEndedException">The server exited, or wasn't ready in time. The message contains the last lines of its log.</exception>
     public async Task<Uri> WaitUntilReadyAsync(CancellationToken cancel)
     {
@@ -134,7 +136,8 @@ internal sealed class ServerProcess : IDisposable
             if (File.Exists(_options.ReadyFile))
             {
                 using var ready = JsonDocument.Parse(await File.ReadAllTextAsync(_options.ReadyFile, cancel));
-                return new Uri(ready.RootElement.GetProperty("api").GetString()!);
+                var root = ready.RootElement;
+                return new Uri(root.GetProperty("api").GetString() ?? root.GetProperty("admin").GetString()!);
             }
 
             await Task.Delay(Poll, cancel);
@@ -153,25 +156,8 @@ internal sealed class ServerProcess : IDisposable
         return CreateEndedException($"server {_options.Name} exited with code {_process.ExitCode}", _process.ExitCode);
     }
 
-    /// <summary>Sends SIGTERM to the server. If it's still running after the grace period, kills it.</summary>
-    public async Task StopAsync(TimeSpan grace)
-    {
-        using var timeout = new CancellationTokenSource(grace);
-        try
-        {
-            if (!_process.HasExited)
-            {
-                Signals.Terminate(_process.Id);
-            }
-
-            await _process.WaitForExitAsync(timeout.Token);
-        }
-        catch (OperationCanceledException)
-        {
-            _process.Kill(entireProcessTree: true);
-            await _process.WaitForExitAsync(CancellationToken.None);
-        }
-    }
+    /// <inheritdoc cref="Signals.StopAsync"/>
+    public Task StopAsync(TimeSpan grace) => Signals.StopAsync(_process, grace);
 
     public void Dispose() => _process.Dispose();
 
@@ -209,8 +195,25 @@ internal static class Signals
 {
     private const int SigTerm = 15;
 
-    /// <summary>Sends SIGTERM to a process. Does nothing if the process has already exited.</summary>
-    public static void Terminate(int processId) => _ = Kill(processId, SigTerm);
+    /// <summary>Sends SIGTERM to a process. If it's still running after the grace period, kills it.</summary>
+    public static async Task StopAsync(Process process, TimeSpan grace)
+    {
+        using var timeout = new CancellationTokenSource(grace);
+        try
+        {
+            if (!process.HasExited)
+            {
+                _ = Kill(process.Id, SigTerm);
+            }
+
+            await process.WaitForExitAsync(timeout.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            process.Kill(entireProcessTree: true);
+            await process.WaitForExitAsync(CancellationToken.None);
+        }
+    }
 
     [DllImport("libc", EntryPoint = "kill")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]

@@ -188,7 +188,7 @@ internal static class Arguments
     public static readonly Option<string?> Id = new("--id")
     {
         Description =
-            "Id of the sweep (default: its name and 6 random characters); with the id and spec of an earlier sweep, continues it",
+            "Id of the sweep (default: its name and 6 random characters; for run in a Slurm job, its name); with the id and spec of an earlier sweep, continues it",
         HelpName = "id",
         Validators =
         {

@@ -15,6 +15,9 @@ internal enum ExitCode
 
     Unreachable = 5,
 
+    /// <summary>A Slurm job has saved its trials and ended early. The same command continues. The number is EX_TEMPFAIL of sysexits.h.</summary>
+    Unfinished = 75,
+
     /// <summary>Cancelled by Ctrl-C, after a clean shutdown.</summary>
     Cancelled = 130,
 }

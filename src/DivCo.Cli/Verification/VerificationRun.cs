@@ -103,15 +103,7 @@ internal sealed class VerificationRun(
         try
         {
             var (last, step) = (new Sweep(), 0);
-            await foreach (
-                var sweep in new SweepFollower(
-                    Id,
-                    () => servers.Addresses,
-                    Credentials.None,
-                    ServerGroup.OutageTimeout,
-                    TimeProvider.System
-                ).FollowAsync(silence.Token)
-            )
+            await foreach (var sweep in servers.FollowAsync(Id, silence.Token))
             {
                 silence.CancelAfter(_silence);
                 last = sweep;

@@ -55,4 +55,15 @@ internal static class CertsCommand
 
         return Task.FromResult(ExitCode.Ok);
     }
+
+    /// <summary>Writes a new authority and its certificates, for the servers of one job.</summary>
+    public static void CreateForJob(string path)
+    {
+        var (now, folder) = (TimeProvider.System.GetUtcNow(), new CertificateFolder(path));
+        using var authority = CertificateAuthority.Create(now, _authorityLife);
+        using var silo = authority.IssueSilo([], now, _authorityLife);
+        folder.WriteAuthority(authority);
+        folder.Write("silo", silo);
+        folder.Write("api", silo); // a server needs these files, although a job's API doesn't use TLS
+    }
 }

@@ -1,0 +1,300 @@
+using System.CommandLine;
+using System.Net;
+using System.Net.NetworkInformation;
+using System.Net.Sockets;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Storage;
+using DivCo.Protocol;
+using DivCo.Training.Rules;
+using Grpc.Core;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// <c>divco run</c> as a task of a Slurm job. Each task runs one server. Task 0 leads: it reads the sweep file, its server opens
+/// the records, and its exit code is that of the run. The other tasks follow until the leader has ended.
+/// </summary>
+internal sealed class JobRun(
+    SlurmJob job,
+    ResultsFolder results,
+    JobFolder folder,
+    ParseResult arguments,
+    Terminal terminal
+)
+{
+    private ServerGroup? _servers;
+
+    public static async Task<ExitCode> RunAsync(
+        SlurmJob job,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, locks: false);
+        using var folder = new JobFolder(job, results.Path, arguments.GetValue(Arguments.File)!);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        var run = new JobRun(job, results, folder, arguments, terminal);
+        return job.Rank == 0 ? await run.LeadAsync(stop) : await run.FollowAsync(stop);
+    }
+
+    /// <summary>Gives each device to one of the tasks that see it, as evenly as possible.</summary>
+    /// <param name="tasks">The devices that each task sees.</param>
+    public static IReadOnlyList<DeviceChoice> Divide(IReadOnlyList<IReadOnlyList<VisibleDevice>> tasks)
+    {
+        var shares = tasks.Select(_ => new List<int?>()).ToList();
+        var sightings = tasks.SelectMany(
+            (devices, rank) => devices.Select(device => (Device: device, Share: shares[rank]))
+        );
+        foreach (var same in sightings.GroupBy(sighting => sighting.Device.Id))
+        {
+            var (device, share) = same.MinBy(sighting => sighting.Share.Count);
+            share.Add(device.Gpu);
+        }
+
+        return
+        [
+            .. shares.Select(share =>
+                share is [not null, ..] ? DeviceChoice.Cuda(share.OfType<int>()) : DeviceChoice.Cpu(share.Count)
+            ),
+        ];
+    }
+
+    /// <param name="stop">Cancelled to save and end: by a signal, before the time limit, or if too few devices are left.</param>
+    private async Task<ExitCode> LeadAsync(CancellationTokenSource stop)
+    {
+        try
+        {
+            var training = Task.Run(() => TrainAsync(stop)); // the checks may block their thread
+            if (await Task.WhenAny(training, job.WaitForTimeLimitAsync(terminal.WriteInfo, stop.Token)) != training)
+            {
+                await stop.CancelAsync();
+            }
+
+            if (await training is var code and not ExitCode.Cancelled)
+            {
+                return code;
+            }
+        }
+        catch (Exception end)
+            when (stop.IsCancellationRequested
+                && end is OperationCanceledException or RpcException or CommandException { Code: not ExitCode.Usage }
+            )
+        {
+            (end as CommandException)?.Errors.ToList().ForEach(terminal.WriteInfo);
+        }
+        finally
+        {
+            // The followers end first, because they need the records to leave the cluster.
+            folder.End();
+            await WaitUntilAsync(() => folder.Tasks.All(task => task.IsGone), CancellationToken.None);
+            await (_servers?.DisposeAsync() ?? default);
+            folder.Delete();
+        }
+
+        throw new CommandException(ExitCode.Unfinished, "the sweep isn't finished; to continue, submit the job again");
+    }
+
+    private async Task<ExitCode> TrainAsync(CancellationTokenSource stop)
+    {
+        if (arguments.GetValue(Arguments.Processes) is > 1 and var processes)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--processes {processes}: in a job, each task starts one server; use srun --ntasks-per-node={processes}"
+            );
+        }
+
+        if (job is { Tasks: 1, Nodes: > 1 })
+        {
+            terminal.WriteInfo($"using one of the job's {job.Nodes} nodes; to use all, run: srun divco run ...");
+        }
+
+        // 1. Check the sweep, and divide the devices of all tasks.
+        await ListDevicesAsync(stop.Token);
+        if (await RunCommand.CheckAsync(arguments, terminal, stop.Token) is not { } spec)
+        {
+            return ExitCode.Usage;
+        }
+
+        var complete = SweepDefaults.Apply(spec);
+        var notes = await WaitForAllAsync(note => note.Devices is not null, stop.Token);
+        var shares = Divide([.. notes.Select(note => note.Devices!)]);
+        RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
+        var places = shares.Select((share, rank) => $"{NameOf(rank)} on {notes[rank].Host} with {share}");
+        terminal.WriteInfo($"starting {string.Join(", ", places)}; results in {Display.FormatPath(results.Path)}");
+
+        // 2. Start the leader's server, then the others. The leader's port is fixed, so that they find its server again after a restart.
+        // If the records' folder exists, the server doesn't look for a local disk with file locks.
+        RecordsFolder.Create(RecordsLocation.Find(results.Path), results.Path);
+        CertsCommand.CreateForJob(folder.Path);
+        IPEndPoint exchange;
+        using (var free = ServerPorts.ListenOnFreePort(job.Tasks > 1 ? FindAddress() : IPAddress.Loopback))
+        {
+            exchange = (IPEndPoint)free.LocalEndpoint;
+        }
+
+        var server = CreateServer($"{shares[0]}", exchange.Address) with { ExchangePort = exchange.Port };
+        _servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, stop.Token);
+        folder.Write(note =>
+            note with
+            {
+                Shares = [.. shares.Select(share => $"{share}")],
+                Address = new($"https://{exchange}"),
+                IsReady = true,
+            }
+        );
+        await WaitForAllAsync(note => note.IsReady, stop.Token);
+
+        // 3. Train. The sweep's id isn't random, so that the next job finds the sweep.
+        var id = arguments.GetValue(Arguments.Id) ?? spec.Name;
+        var training = RunCommand.TrainAsync(spec, id, _servers, results, arguments, terminal, stop.Token);
+        var needed = complete.Resources.Elastic?.Min ?? complete.Resources.Workers;
+        HashSet<int> lost = [];
+        while (
+            await Task.WhenAny(training, Task.Delay(JobTask.PollPeriod)) != training && !stop.IsCancellationRequested
+        )
+        {
+            foreach (var task in folder.Tasks.Skip(1).Where(task => task.IsGone && lost.Add(task.Rank)))
+            {
+                var left = shares.Where((_, rank) => !lost.Contains(rank)).Sum(share => share.Count);
+                terminal.WriteInfo($"{task.Describe()}; devices left: {left}, and a trial needs {needed}");
+                await (left < needed ? stop.CancelAsync() : Task.CompletedTask);
+            }
+        }
+
+        return await training;
+    }
+
+    private async Task<ExitCode> FollowAsync(CancellationTokenSource stop)
+    {
+        try
+        {
+            var serving = ServeAsync(stop.Token);
+            await Task.WhenAny(serving, WaitUntilAsync(() => folder.Tasks[0].IsGone, stop.Token));
+            await stop.CancelAsync();
+            await serving;
+        }
+        catch (OperationCanceledException) { }
+        finally
+        {
+            folder.End();
+        }
+
+        // srun ends with the highest exit code of its tasks, which should be the leader's.
+        return folder.Tasks[0] is { IsSilent: true } leader
+            ? throw new CommandException(
+                ExitCode.Failed,
+                $"task {job.Rank} ends, because it has no leader: {leader.Describe()}"
+            )
+            : ExitCode.Ok;
+    }
+
+    /// <summary>Runs a follower's server until it's cancelled. The server then hands its trials over, or saves them.</summary>
+    private async Task ServeAsync(CancellationToken cancel)
+    {
+        await ListDevicesAsync(cancel);
+        await WaitUntilAsync(() => folder.Tasks[0].Note is { IsReady: true, HasEnded: false }, cancel);
+        var leader = folder.Tasks[0].Note!;
+        var server = CreateServer(
+            leader.Shares![job.Rank],
+            FindAddress(),
+            "--role",
+            "silo",
+            "--leader",
+            $"{leader.Address}"
+        );
+        await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
+        folder.Write(note => note with { IsReady = true });
+        await WaitUntilAsync(() => servers.Failure is not null, cancel);
+        throw new CommandException(ExitCode.Failed, servers.Failure!.Message);
+    }
+
+    /// <summary>Writes the devices that this task sees into its note. Devices that the user lists belong to each task.</summary>
+    private async Task ListDevicesAsync(CancellationToken cancel)
+    {
+        var given = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
+        var found = await LocalMachine.ResolveDevicesAsync(given, terminal, cancel);
+        var cores = File.ReadLines("/proc/self/status")
+            .FirstOrDefault(line => line.StartsWith("Cpus_allowed_list", StringComparison.Ordinal));
+        var devices = Enumerable
+            .Range(0, found.Count)
+            .Select(i =>
+                (given.IsDefinite, Gpu: found.Gpus.Count > 0 ? found.Gpus[i] : (int?)null) switch
+                {
+                    (true, var gpu) => new VisibleDevice($"task {job.Rank}, {i}", gpu),
+                    (_, { } gpu) => new(
+                        $"node {job.Node}, {GpuDriver.Start([]).Gpus.Single(one => one.Number == gpu).Id}",
+                        gpu
+                    ),
+                    _ => new($"node {job.Node}, {cores}, {i}", null),
+                }
+            );
+        folder.Write(note => note with { Devices = [.. devices] });
+    }
+
+    /// <summary>Returns the address of this node's name, or else any address that other nodes may reach. DIVCO_INTERFACE chooses a network.</summary>
+    private static IPAddress FindAddress()
+    {
+        var wanted = Environment.GetEnvironmentVariable("DIVCO_INTERFACE");
+        var networks = NetworkInterface
+            .GetAllNetworkInterfaces()
+            .Where(network => network.OperationalStatus != OperationalStatus.Down)
+            .ToList();
+        var local = networks
+            .Where(network => string.IsNullOrEmpty(wanted) || network.Name == wanted)
+            .SelectMany(network => network.GetIPProperties().UnicastAddresses.Select(unicast => unicast.Address))
+            .Where(address => !address.IsIPv6LinkLocal)
+            .ToList();
+        IPAddress[] named = [];
+        try
+        {
+            named = Dns.GetHostAddresses(Dns.GetHostName());
+        }
+        catch (SocketException) { }
+
+        return named.Intersect(local).Concat(local).OrderBy(IPAddress.IsLoopback).FirstOrDefault()
+            ?? throw new CommandException(
+                ExitCode.Usage,
+                $"DIVCO_INTERFACE={wanted}: {Environment.MachineName} has no address there; its interfaces are {string.Join(", ", networks.Select(network => network.Name))}"
+            );
+    }
+
+    private static async Task WaitUntilAsync(Func<bool> condition, CancellationToken cancel)
+    {
+        while (!condition())
+        {
+            await Task.Delay(JobTask.PollPeriod / 5, cancel);
+        }
+    }
+
+    /// <summary>Waits until the notes of all tasks meet a condition, and returns them.</summary>
+    /// <exception cref="CommandException">A task is gone.</exception>
+    private async Task<IReadOnlyList<TaskNote>> WaitForAllAsync(
+        Func<TaskNote, bool> condition,
+        CancellationToken cancel
+    )
+    {
+        await WaitUntilAsync(
+            () =>
+                folder.Tasks.Any(task => task.IsGone)
+                || folder.Tasks.All(task => task.Note is { } note && condition(note)),
+            cancel
+        );
+        return folder.Tasks.FirstOrDefault(task => task.IsGone) is { } gone
+            ? throw new CommandException(ExitCode.Failed, $"job {job.Id} can't start: {gone.Describe()}")
+            : [.. folder.Tasks.Select(task => task.Note!)];
+    }
+
+    private string NameOf(int rank) => $"job{job.Id}-{rank}";
+
+    private LocalServerOptions CreateServer(string devices, IPAddress address, params string[] more)
+    {
+        var server = RunCommand.CreateServer(arguments, results, NameOf(job.Rank), devices, job.Rank == 0);
+        string[] inJob = ["--job", Path.GetFileName(folder.Path), "--tls", folder.Path, "--listen", $"{address}"];
+        return server with { ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more] };
+    }
+}

@@ -1,0 +1,94 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Globalization;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>The Slurm job in which this process runs, as its environment describes it.</summary>
+/// <param name="Launch">The same in all tasks that were started together, and different in the job's other commands and after a requeue.</param>
+/// <param name="Rank">Number of this task. Task 0 leads.</param>
+/// <param name="Tasks">Number of tasks that srun has started. 1 without srun.</param>
+/// <param name="Node">Number of this task's node.</param>
+/// <param name="Nodes">Number of nodes in the whole job.</param>
+internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int Node, int Nodes)
+{
+    /// <summary>Interval at which the time limit is read again, because it may change. Frequent calls would burden Slurm's controller.</summary>
+    private static readonly TimeSpan _period = TimeSpan.FromMinutes(5);
+
+    /// <summary>Null outside of a job.</summary>
+    public static SlurmJob? Current { get; } = Read(Environment.GetEnvironmentVariable);
+
+    /// <inheritdoc cref="Current"/>
+    public static SlurmJob? Read(Func<string, string?> variable)
+    {
+        int Count(string name, int absent) => (int)(ParseNumber(variable(name)) ?? absent);
+        var tasks = Count("SLURM_STEP_NUM_TASKS", 1);
+        var launch = tasks > 1 ? $"{variable("SLURM_STEP_ID")} {variable("SLURM_RESTART_COUNT")}" : $"{Guid.NewGuid()}";
+        return ParseNumber(variable("SLURM_JOB_ID")) is { } id
+            ? new(
+                id,
+                launch,
+                Count("SLURM_PROCID", 0),
+                tasks,
+                Count("SLURM_NODEID", 0),
+                Count("SLURM_JOB_NUM_NODES", 1)
+            )
+            : null;
+    }
+
+    /// <summary>Returns the time to keep for saving: as long as a stop may take, but at most a quarter of the time that the command has.</summary>
+    public static TimeSpan Reserve(TimeSpan available) =>
+        available / 4 < ServerGroup.StopTimeout ? available / 4 : ServerGroup.StopTimeout;
+
+    /// <summary>Waits until it's time to save, shortly before the job's time limit. Waits forever if the job has none.</summary>
+    public async Task WaitForTimeLimitAsync(Action<string> log, CancellationToken cancel)
+    {
+        var start = TimeProvider.System.GetUtcNow();
+        var end = ParseNumber(Environment.GetEnvironmentVariable("SLURM_JOB_END_TIME")); // Slurm 23.02 and later
+        for (var isFirst = true; ; isFirst = false)
+        {
+            end = await AskForEndAsync(cancel) ?? end;
+            var limit = end is { } seconds ? DateTimeOffset.FromUnixTimeSeconds(seconds) : DateTimeOffset.MaxValue;
+            var left = limit - Reserve(limit - start) - TimeProvider.System.GetUtcNow();
+            if (left <= TimeSpan.Zero)
+            {
+                log($"job {Id} reaches its time limit at {limit:u}");
+                return;
+            }
+
+            if (isFirst && end is null)
+            {
+                log($"squeue shows no time limit for job {Id}; the trials save when Slurm sends a signal");
+            }
+
+            await Task.Delay(left < _period ? left : _period, cancel);
+        }
+    }
+
+    private static long? ParseNumber(string? text) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
+
+    /// <summary>Returns the job's end in seconds since 1970. Null if the job has no limit, or if squeue is missing or doesn't answer.</summary>
+    private async Task<long?> AskForEndAsync(CancellationToken cancel)
+    {
+        try
+        {
+            using var squeue = Process.Start(
+                new ProcessStartInfo("squeue", ["--noheader", $"--jobs={Id}", "--format=%A %e"])
+                {
+                    RedirectStandardOutput = true,
+                    Environment = { ["SLURM_TIME_FORMAT"] = "%s" },
+                }
+            )!;
+            var lines = await squeue.StandardOutput.ReadToEndAsync(cancel).WaitAsync(TimeSpan.FromSeconds(10), cancel);
+
+            // For one job of an array, squeue may list all of them.
+            var jobs = lines.Split('\n').Select(line => line.Split(' '));
+            return ParseNumber(jobs.FirstOrDefault(words => words[0] == $"{Id}")?[^1]);
+        }
+        catch (Exception e) when (e is Win32Exception or TimeoutException)
+        {
+            return null;
+        }
+    }
+}
