@@ -28,7 +28,7 @@ public sealed class ControlPlacementTests
             .Assembly.GetTypes()
             .Where(type => type.IsSubclassOf(typeof(Grain)))
             .Where(type => !Attribute.IsDefined(type, typeof(ControlPlacementAttribute)));
-        Assert.Equal([typeof(WorkerGrain)], others);
+        Assert.Equal(["DataCheckGrain", nameof(WorkerGrain)], others.Select(type => type.Name).Order());
     }
 
     [Fact]
