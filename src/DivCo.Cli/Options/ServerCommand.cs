@@ -37,9 +37,15 @@ internal sealed class ServerCommand(string name, string description) : Command(n
             where parsed.GetResult(setting.Flag) is OptionResult { Implicit: false }
             where fixedValues.All(value => value.Key != setting.Key)
             select KeyValuePair.Create(setting.Key, setting.IsSwitch ? "true" : parsed.GetValue<string?>(setting.Flag));
+        var environment = Environment
+            .GetEnvironmentVariables()
+            .Keys.Cast<string>()
+            .ToDictionary(name => name, Environment.GetEnvironmentVariable);
         var file = parsed.GetValue(_config)
-            ?? (Environment.GetEnvironmentVariable("DIVCO_SERVER_CONFIG") is { Length: > 0 } named ? named : null);
-        return new ServerConfiguration([.. typed, .. fixedValues], Environment.GetEnvironmentVariable, file);
+            ?? (
+                environment.GetValueOrDefault(ServerConfiguration.FileVariable) is { Length: > 0 } named ? named : null
+            );
+        return new ServerConfiguration([.. typed, .. fixedValues], environment, file);
     }
 
     /// <exception cref="CommandException">Some settings are invalid. It has an error for each.</exception>

@@ -12,16 +12,19 @@ namespace DivCo.Cluster.Options;
 /// </summary>
 internal sealed class ServerConfiguration
 {
+    /// <summary>The variable that names the file with settings.</summary>
+    public const string FileVariable = $"{Setting.VariablePrefix}CONFIG";
+
     private readonly string? _file;
     private readonly IConfigurationProvider[] _sources;
     private readonly List<string> _errors = [];
 
     /// <param name="typed">Values from the command line, by <see cref="Setting.Key"/>.</param>
-    /// <param name="environment">Returns the value of an environment variable. An empty value counts as not set.</param>
+    /// <param name="environment">The environment variables. An empty value counts as not set.</param>
     /// <param name="file">Path of the JSON file with settings. Null if the user named no file.</param>
     public ServerConfiguration(
         IEnumerable<KeyValuePair<string, string?>> typed,
-        Func<string, string?> environment,
+        IReadOnlyDictionary<string, string?> environment,
         string? file
     )
     {
@@ -30,12 +33,15 @@ internal sealed class ServerConfiguration
             .AddConfiguration(ReadFile())
             .AddInMemoryCollection(
                 Setting
-                    .All.Select(setting => KeyValuePair.Create(setting.Key, environment(setting.Variable)))
+                    .All.Select(setting =>
+                        KeyValuePair.Create(setting.Key, environment.GetValueOrDefault(setting.Variable))
+                    )
                     .Where(entry => !string.IsNullOrEmpty(entry.Value))
             )
             .AddInMemoryCollection(typed)
             .Build();
         _sources = [.. root.Providers];
+        _errors.AddRange(FindUnknownVariables(environment.Keys));
 
         // Convert each property separately, because the binder stops at the first value that it can't convert.
         foreach (var setting in Setting.All.Where(setting => root[setting.Key] is not null))
@@ -87,6 +93,17 @@ internal sealed class ServerConfiguration
         );
     }
 
+    private static IEnumerable<string> FindUnknownVariables(IEnumerable<string> variables) =>
+        from variable in variables.Except([FileVariable, .. Setting.All.Select(setting => setting.Variable)])
+        where variable.StartsWith(Setting.VariablePrefix, StringComparison.Ordinal)
+        select DescribeUnknown(variable, variable[Setting.VariablePrefix.Length..], setting => setting.Variable);
+
+    /// <param name="spell">Returns the name that a setting has in the source of the unknown key.</param>
+    private static string DescribeUnknown(string shown, string key, Func<Setting, string> spell) =>
+        NearestKey.Find(key, Setting.All.Select(setting => setting.Key)) is { } near
+            ? $"{shown} is not a setting; did you mean {spell(Setting.All.Single(setting => setting.Key == near))}?"
+            : $"{shown} is not a setting; 'divco serve --help' lists all settings";
+
     private (string Shown, string Origin) Find(Setting setting)
     {
         var text = setting.Default;
@@ -125,8 +142,7 @@ internal sealed class ServerConfiguration
             {
                 if (Setting.All.All(setting => setting.Key != entry.Key))
                 {
-                    var hint = NearestKey.Suggest(entry.Key, Setting.All.Select(setting => setting.Key));
-                    _errors.Add($"{_file}: {entry.Key} is not a setting{hint}");
+                    _errors.Add(DescribeUnknown($"{_file}: {entry.Key}", entry.Key, setting => setting.Key));
                 }
                 else if (entry.Value is null)
                 {
@@ -149,6 +165,8 @@ internal sealed class ServerConfiguration
 /// <summary>The names and the default of one property of <see cref="ServerSettings"/>.</summary>
 internal sealed record Setting(PropertyInfo Property)
 {
+    public const string VariablePrefix = "DIVCO_SERVER_";
+
     public static readonly IReadOnlyList<Setting> All =
     [
         .. typeof(ServerSettings).GetProperties().Select(property => new Setting(property)),
@@ -165,7 +183,7 @@ internal sealed record Setting(PropertyInfo Property)
     public string Variable =>
         Property.Name == nameof(ServerSettings.Datasets)
             ? "DIVCO_DATA"
-            : $"DIVCO_SERVER_{JsonNamingPolicy.SnakeCaseUpper.ConvertName(Property.Name)}";
+            : VariablePrefix + JsonNamingPolicy.SnakeCaseUpper.ConvertName(Property.Name);
 
     public string Description => Property.GetCustomAttribute<DescriptionAttribute>()!.Description;
 

@@ -24,7 +24,7 @@ internal static class LostRecords
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     /// <returns>False if the server was stopped while it waited.</returns>
-    /// <exception cref="Storage.RedisException">Redis doesn't answer, or the results folder can't be used.</exception>
+    /// <exception cref="Storage.RedisException">The results folder can't be used.</exception>
     public static async Task<bool> WaitUntilPresent(
         RedisRecords records,
         ServerOptions options,
@@ -32,19 +32,9 @@ internal static class LostRecords
     )
     {
         var isReadOnly = options.Role == ServerRole.Gateway;
-        try
+        if (await records.TryOpen(isReadOnly))
         {
-            if (await records.TryOpen(isReadOnly))
-            {
-                return true;
-            }
-        }
-        catch (Exception e) when (IsUnreachable(e))
-        {
-            throw new Storage.RedisException(
-                $"--redis: the connection was lost while the server started: {e.Message}",
-                e
-            );
+            return true;
         }
 
         await using var app = Build(records, options, certificates);
@@ -120,9 +110,7 @@ internal static class LostRecords
         startup.MarkStarted(); // otherwise, the startup check fails and the process is restarted, which doesn't help
         builder.Services.AddSingleton(options).AddSingleton(key).AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(startup).AddSingleton(records);
-        builder.Services.AddSingleton(
-            new CertificatesInUse(certificates, options.Redis?.AuthorityFile, TimeProvider.System)
-        );
+        builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));
         builder.Services.AddGrpc();
         builder.Services.AddHealth().AddCheck<RecordsHealth>("records", tags: [ServerEndpoints.Ready]);
         if (options.ParentPid is not null)

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Runtime.InteropServices;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
@@ -16,6 +17,9 @@ namespace DivCo.Cluster.Server;
 internal static class Server
 {
     private static readonly TimeSpan _joinTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>Time that a starting server waits for Redis. The startup probe in Kubernetes allows five minutes.</summary>
+    private static readonly TimeSpan _redisWait = TimeSpan.FromMinutes(4);
 
     /// <returns>
     /// The exit code: 0 after a clean stop, or 2 if the machine, the network or the storage can't be used. With exit code 2, a line on standard error
@@ -42,13 +46,22 @@ internal static class Server
 
     private static async Task Serve(ServerOptions options, CancellationToken cancellation)
     {
+        // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
+        using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
         if (options.Devices.Count > 0 && options.Simulation is null)
         {
             TorchRuntime.Initialise();
         }
 
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
-        var warnings = options.Redis is { } redis ? await RedisCheck.Run(redis, cancellation) : [];
+        var warnings = options.Redis is { } redis
+            ? await RedisCheck.Wait(
+                redis,
+                _redisWait,
+                reason => Console.Error.WriteLine($"divco: {reason}"),
+                cancellation
+            )
+            : [];
         if (options.OpensRecords)
         {
             RecordsFolder.Create(options.Data, options.Results);
@@ -75,6 +88,7 @@ internal static class Server
 
         var key = await LoadKey(options);
         await using var app = Build(options, certificates, key, records);
+        earlyStop.Dispose();
         await Start(app, cancellation);
         if (options.Role != ServerRole.Gateway)
         {
@@ -202,6 +216,7 @@ internal static class Server
             or TlsException
             or ClusterRefusalException
             or TorchUnusableException => e.Message,
+            _ when LostRecords.IsUnreachable(e) => $"--redis: a call failed while the server started: {e.Message}",
             AggregateException many => many
                 .InnerExceptions.Select(FindEnvironmentError)
                 .FirstOrDefault(reason => reason is not null),
@@ -228,9 +243,7 @@ internal static class Server
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(key);
         builder.Services.AddSingleton(TimeProvider.System);
-        builder.Services.AddSingleton(
-            new CertificatesInUse(certificates, options.Redis?.AuthorityFile, TimeProvider.System)
-        );
+        builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));
         builder.Services.AddHostedService<CertificateWatch>();
         builder.Services.AddSingleton<ILoggerProvider, TrialLogWriter>();
         if (options.ParentPid is not null)

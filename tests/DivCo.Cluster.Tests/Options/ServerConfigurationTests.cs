@@ -5,20 +5,22 @@ namespace DivCo.Cluster.Tests.Options;
 
 public sealed class ServerConfigurationTests : IDisposable
 {
+    private static readonly Dictionary<string, string?> _noVariables = [];
+
     private readonly TemporaryFolder _folder = new();
 
     [Fact]
     public void Arguments_override_the_environment_the_file_and_the_default()
     {
         var file = File("""{"api_port": 1, "admin_port": 2, "silo_port": 3, "insecure": true, "datasets": "here"}""");
-        Dictionary<string, string> environment = new()
+        Dictionary<string, string?> environment = new()
         {
             ["DIVCO_SERVER_API_PORT"] = "4",
             ["DIVCO_SERVER_ADMIN_PORT"] = "5",
             ["DIVCO_SERVER_SILO_PORT"] = "",
             ["DIVCO_DATA"] = "there",
         };
-        var configuration = new ServerConfiguration([new("api_port", "6")], environment.GetValueOrDefault, file);
+        var configuration = new ServerConfiguration([new("api_port", "6")], environment, file);
 
         Assert.Empty(configuration.Errors);
         var settings = configuration.Settings;
@@ -43,14 +45,14 @@ public sealed class ServerConfigurationTests : IDisposable
     public void Every_value_that_is_not_allowed_is_told_with_its_source()
     {
         var file = File("""{"admin_port": -1, "metrics": "perhaps"}""");
-        Dictionary<string, string> environment = new()
+        Dictionary<string, string?> environment = new()
         {
             ["DIVCO_SERVER_ROLE"] = "boss",
             ["DIVCO_SERVER_STORAGE"] = "7",
         };
         var errors = new ServerConfiguration(
             [new("api_port", "many"), new("name", ""), new("parent_pid", "0")],
-            environment.GetValueOrDefault,
+            environment,
             file
         ).Errors;
         Assert.Equivalent(
@@ -74,7 +76,7 @@ public sealed class ServerConfigurationTests : IDisposable
     {
         var file = File("""{"api_prt": 1, "devices": ["cpu"], "name": "a"}""");
         Assert.Collection(
-            new ServerConfiguration([], _ => null, file).Errors,
+            new ServerConfiguration([], _noVariables, file).Errors,
             error => Assert.Mentions(error, file, "api_prt", "api_port"),
             error => Assert.Mentions(error, file, "devices", "string", "number")
         );
@@ -82,22 +84,38 @@ public sealed class ServerConfigurationTests : IDisposable
         {
             Assert.Contains(
                 "cannot be read",
-                Assert.Single(new ServerConfiguration([], _ => null, File(broken)).Errors),
+                Assert.Single(new ServerConfiguration([], _noVariables, File(broken)).Errors),
                 StringComparison.Ordinal
             );
         }
 
         Assert.Contains(
             "--config /nowhere",
-            Assert.Single(new ServerConfiguration([], _ => null, "/nowhere").Errors),
+            Assert.Single(new ServerConfiguration([], _noVariables, "/nowhere").Errors),
             StringComparison.Ordinal
         );
+    }
+
+    [Theory]
+    [InlineData("DIVCO_SERVER_API_PROT", "DIVCO_SERVER_API_PORT")]
+    [InlineData("DIVCO_SERVER_api_port", "DIVCO_SERVER_API_PORT")]
+    [InlineData("DIVCO_SERVER_DATASETS", "DIVCO_DATA")]
+    [InlineData("DIVCO_SERVER_COLOUR", "--help")]
+    public void An_unknown_variable_is_an_error_that_names_the_nearest_one(string variable, string hint)
+    {
+        Dictionary<string, string?> environment = new()
+        {
+            [variable] = "1",
+            ["DIVCO_SERVER"] = "https://a-client-s-setting",
+            ["DIVCO_SERVER_CONFIG"] = "",
+        };
+        Assert.Mentions(Assert.Single(new ServerConfiguration([], environment, null).Errors), variable, hint);
     }
 
     [Fact]
     public void A_secret_is_shown_neither_in_the_list_nor_in_an_error()
     {
-        var configuration = new ServerConfiguration([new("redis", "host:6379,password=hunter2")], _ => null, null);
+        var configuration = new ServerConfiguration([new("redis", "host:6379,password=hunter2")], _noVariables, null);
         Assert.Contains("--redis", configuration.Print(), StringComparison.Ordinal);
         Assert.DoesNotContain("hunter2", configuration.Print(), StringComparison.Ordinal);
         Assert.Null(ServerOptionsRules.Resolve(configuration));
@@ -204,6 +222,6 @@ public sealed class ServerConfigurationTests : IDisposable
 
         all.TryAdd("data", Path.Combine(_folder.Path, "data"));
         all.TryAdd("results", Path.Combine(_folder.Path, "results"));
-        return new ServerConfiguration(all, _ => null, null);
+        return new ServerConfiguration(all, _noVariables, null);
     }
 }

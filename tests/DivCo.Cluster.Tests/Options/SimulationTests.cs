@@ -57,7 +57,7 @@ public sealed class SimulationTests
             typed[name] = text;
         }
 
-        var configuration = new ServerConfiguration(typed, _ => null, file: null);
+        var configuration = new ServerConfiguration(typed, new Dictionary<string, string?>(), file: null);
         return (ServerOptionsRules.Resolve(configuration), configuration.Errors);
     }
 }

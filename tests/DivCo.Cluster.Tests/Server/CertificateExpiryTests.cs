@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
+using DivCo.Cluster.Storage;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 
@@ -47,7 +48,11 @@ public sealed class CertificateExpiryTests
         using var folder = new TemporaryFolder();
         var time = new FakeTimeProvider(TimeProvider.System.GetUtcNow());
         using var own = ServerCertificates.Load(TlsFiles.InFolder(ours.Write(folder)), time);
-        var certificates = new CertificatesInUse(own, Path.Combine(folder.Path, "ca.crt"), time);
+        var certificates = new CertificatesInUse(
+            own,
+            new RedisSettings("redis:6379", null, null, Path.Combine(folder.Path, "ca.crt")),
+            time
+        );
         Assert.Equal(
             [("authority", 30), ("silo", 1), ("api", 1), ("redis_authority", 30)],
             certificates

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Server;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Tests.Server;
 
@@ -31,7 +32,7 @@ public sealed class RedisCheckTests
     {
         var nowhere = $"127.0.0.1:{FreePorts.Take(1)[0]}";
         var unreachable = await Assert.ThrowsAsync<RedisException>(() =>
-            RedisCheck.Run(new RedisSettings(nowhere, null, null, null), Cancellation)
+            RedisCheck.Wait(new RedisSettings(nowhere, null, null, null), TimeSpan.Zero, Assert.Fail, Cancellation)
         );
         Assert.Contains(nowhere, unreachable.Message, StringComparison.Ordinal);
 
@@ -75,11 +76,13 @@ public sealed class RedisCheckTests
             "off"
         );
 
-        Assert.Empty(
-            await RedisCheck.Run(
-                new RedisSettings(redis.Endpoints, "divco", password, Path.Combine(folder.Path, "ca.crt")),
-                Cancellation
-            )
+        var settings = new RedisSettings(redis.Endpoints, "divco", password, Path.Combine(folder.Path, "ca.crt"));
+        Assert.Empty(await RedisCheck.Run(settings, Cancellation));
+        Assert.Equal(
+            [("redis", 1), ("redis_authority", 30)],
+            new CertificatesInUse(null, settings, TimeProvider.System)
+                .List()
+                .Select(it => (it.Name, (int)Math.Round((it.Until - TimeProvider.System.GetUtcNow()).TotalDays)))
         );
         await Assert.ThrowsAsync<RedisException>(() =>
             RedisCheck.Run(

@@ -19,7 +19,6 @@ public sealed class StartRefusalTests
         await using (old)
         {
             var password = scenario.Write("password", "correct");
-            await MustRefuse(scenario, "127.0.0.1:1", password, "--redis: cannot connect to 127.0.0.1:1");
             await MustRefuse(
                 scenario,
                 redis.Endpoints,
@@ -37,6 +36,24 @@ public sealed class StartRefusalTests
         }
 
         Assert.Empty(scenario.Processes.Servers());
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_server_waits_for_Redis_and_can_be_stopped_meanwhile()
+    {
+        Redis.SkipIfMissing();
+        await using var scenario = new Scenario();
+        var redis = await Redis.Start(scenario);
+        await redis.Kill();
+        string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
+        var (patient, stopped) = (Start(scenario, "north", records), Start(scenario, "south", records));
+        await Task.WhenAll(patient.WaitForLine(redis.Endpoints), stopped.WaitForLine(redis.Endpoints));
+
+        stopped.Send(Signal.Terminate);
+        Assert.True(await stopped.WaitForExit() == 0, $"{stopped}");
+        await redis.StartAgain();
+        await patient.WaitForLine("north is up");
     }
 
     [Fact]

@@ -1,13 +1,14 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>The period in which one of a server's certificates is valid.</summary>
-/// <param name="Name">Name of the certificate in metrics: authority, silo, api or redis_authority.</param>
-/// <param name="File">Name of the certificate's file, without the folder.</param>
+/// <param name="Name">Name of the certificate in metrics: authority, silo, api, redis or redis_authority.</param>
+/// <param name="File">Name of the certificate in messages: its file without the folder, or "of Redis".</param>
 internal sealed record CertificateExpiry(string Name, string File, DateTimeOffset From, DateTimeOffset Until)
 {
     private const int WarningDays = 30,
@@ -60,13 +61,16 @@ internal enum CertificateUrgency
 
 /// <summary>All certificates that this server uses. Empty if the server uses no TLS.</summary>
 /// <param name="own">The certificates that this server shows to other servers and to clients. Null without TLS.</param>
-/// <param name="redisAuthority">PEM file of the authority that issued the certificate of Redis. Null if no such file is set.</param>
-internal sealed class CertificatesInUse(ServerCertificates? own, string? redisAuthority, TimeProvider time)
+/// <param name="redis">Null if the records are in a folder.</param>
+internal sealed class CertificatesInUse(ServerCertificates? own, RedisSettings? redis, TimeProvider time)
 {
     // Connections to Redis use the authority that was read at startup, so later changes of the file don't matter.
-    private readonly IReadOnlyList<CertificateExpiry> _redis = redisAuthority is null ? [] : ReadRedis(redisAuthority);
+    private readonly IReadOnlyList<CertificateExpiry> _redis = redis?.AuthorityFile is { } file ? ReadRedis(file) : [];
 
-    public IReadOnlyList<CertificateExpiry> List() => [.. own?.Expiries ?? [], .. _redis];
+    private IReadOnlyList<CertificateExpiry> ShownByRedis =>
+        redis?.Certificate is { } shown ? [CertificateExpiry.Create("redis", "of Redis", shown)] : [];
+
+    public IReadOnlyList<CertificateExpiry> List() => [.. own?.Expiries ?? [], .. ShownByRedis, .. _redis];
 
     /// <summary>Returns the certificates that expire soon, each as a message for the user.</summary>
     public IReadOnlyList<(CertificateUrgency Urgency, string Reason)> FindExpiring() =>

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using StackExchange.Redis;
 
 namespace DivCo.Cluster.Storage;
@@ -12,6 +13,33 @@ internal static class RedisCheck
 
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
+    private static readonly TimeSpan _pause = TimeSpan.FromSeconds(2);
+
+    /// <summary>Retries <see cref="Run"/> while Redis doesn't answer, because a cluster may start all its processes at once.</summary>
+    /// <param name="onWait">Gets the reason before each retry.</param>
+    /// <exception cref="RedisException">Redis rejects this user, is too old, or hasn't answered within the limit.</exception>
+    public static async Task<IReadOnlyList<string>> Wait(
+        RedisSettings settings,
+        TimeSpan limit,
+        Action<string> onWait,
+        CancellationToken cancellation
+    )
+    {
+        var started = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                return await Run(settings, cancellation);
+            }
+            catch (RedisException e) when (e.IsTemporary && Stopwatch.GetElapsedTime(started) < limit)
+            {
+                onWait($"{e.Message}; retrying for {(limit - Stopwatch.GetElapsedTime(started)).TotalSeconds:0} s");
+                await Task.Delay(_pause, cancellation);
+            }
+        }
+    }
+
     /// <summary>Connects to the server once and checks its version and settings.</summary>
     /// <returns>Warnings for the operator about persistence settings or errors that may make Redis lose data.</returns>
     /// <exception cref="RedisException">The server is unreachable, rejects this user, or is too old.</exception>
@@ -24,7 +52,8 @@ internal static class RedisCheck
             await using var redis = await ConnectionMultiplexer.ConnectAsync(options).WaitAsync(_timeout, cancellation);
             var server = redis.GetServers().FirstOrDefault(one => one.IsConnected && !one.IsReplica)
                 ?? throw new RedisException(
-                    $"--redis: no Redis primary responds at {Describe(options)}; start Redis, or correct the address"
+                    $"--redis: no Redis primary responds at {Describe(options)}; start Redis, or correct the address",
+                    isTemporary: true
                 );
             return server.Version < _oldest
                 ? throw new RedisException(
@@ -36,36 +65,28 @@ internal static class RedisCheck
             when (e is RedisConnectionException or RedisTimeoutException or TimeoutException or RedisServerException)
         {
             var message = e.Message.Split(" To allow this multiplexer")[0];
-            throw new RedisException(
+            var isRejected =
                 message.Contains("WRONGPASS", StringComparison.Ordinal)
-                || message.Contains("NOAUTH", StringComparison.Ordinal)
+                || message.Contains("NOAUTH", StringComparison.Ordinal);
+            throw new RedisException(
+                isRejected
                     ? $"--redis: {Describe(options)} rejected this user: {message}; check --redis-user and --redis-password-file"
                     : $"--redis: cannot connect to {Describe(options)}: {message}; start Redis or correct the address; if Redis uses TLS, set --redis-ca",
-                e
+                e,
+                isTemporary: !isRejected
             );
         }
     }
 
     /// <summary>Stores a text that all servers of a cluster share, unless another server has already stored one.</summary>
     /// <returns>The text that Redis has now.</returns>
-    /// <exception cref="RedisException">The server is unreachable or rejected the write.</exception>
     public static async Task<string> GetOrSet(RedisSettings settings, string key, string text)
     {
-        try
-        {
-            await using var redis = await ConnectionMultiplexer
-                .ConnectAsync(settings.ToConfiguration())
-                .WaitAsync(_timeout);
-            var database = redis.GetDatabase();
-            return await database.StringSetAsync(key, text, when: When.NotExists).WaitAsync(_timeout)
-                ? text
-                : (await database.StringGetAsync(key).WaitAsync(_timeout)).ToString();
-        }
-        catch (Exception e)
-            when (e is RedisConnectionException or RedisTimeoutException or TimeoutException or RedisServerException)
-        {
-            throw new RedisException($"--redis: cannot store {key}: {e.Message}", e);
-        }
+        await using var redis = await ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration());
+        var database = redis.GetDatabase();
+        return await database.StringSetAsync(key, text, when: When.NotExists)
+            ? text
+            : (await database.StringGetAsync(key)).ToString();
     }
 
     /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>

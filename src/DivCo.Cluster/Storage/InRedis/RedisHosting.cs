@@ -66,7 +66,12 @@ internal sealed class RedisStateSerializer : IGrainStorageSerializer
 }
 
 /// <summary>Thrown if the Redis server can't be used. The message names the problem and the fix.</summary>
-internal sealed class RedisException(string message, Exception? inner = null) : Exception(message, inner);
+internal sealed class RedisException(string message, Exception? inner = null, bool isTemporary = false)
+    : Exception(message, inner)
+{
+    /// <summary>True if Redis doesn't answer, so that a retry may succeed.</summary>
+    public bool IsTemporary => isTemporary;
+}
 
 /// <summary>Address and credentials of a Redis server.</summary>
 /// <param name="Endpoints">
@@ -80,6 +85,9 @@ internal sealed class RedisException(string message, Exception? inner = null) : 
 /// <param name="AuthorityFile">PEM file of the authority that issued the server's TLS certificate. Null to trust the system's authorities.</param>
 internal sealed record RedisSettings(string Endpoints, string? User, string? PasswordFile, string? AuthorityFile)
 {
+    /// <summary>The certificate that Redis showed to the newest connection. Null before the first one, or without an authority file.</summary>
+    public X509Certificate2? Certificate { get; private set; }
+
     /// <exception cref="RedisException">The endpoints or one of the files are invalid.</exception>
     public ConfigurationOptions ToConfiguration()
     {
@@ -121,7 +129,7 @@ internal sealed record RedisSettings(string Endpoints, string? User, string? Pas
         }
     }
 
-    private static void TrustOnly(ConfigurationOptions options, string authorityFile)
+    private void TrustOnly(ConfigurationOptions options, string authorityFile)
     {
         var authorities = new X509Certificate2Collection();
         authorities.ImportFromPemFile(authorityFile);
@@ -135,6 +143,7 @@ internal sealed record RedisSettings(string Endpoints, string? User, string? Pas
                 return false;
             }
 
+            Certificate = X509CertificateLoader.LoadCertificate(leaf.RawData); // a copy, because the connection disposes its own
             using var chain = new X509Chain();
             chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
             chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
