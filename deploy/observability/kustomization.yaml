@@ -1,7 +1,6 @@
-# Rules for the Prometheus operator, and dashboards, which Grafana's sidecar finds by their label.
+# Rules for the Prometheus operator, and dashboards, which Grafana's sidecar finds by their label. Install them once, for all installations.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: divco
 
 resources:
   - prometheus-rule.yaml

@@ -133,7 +133,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the certificate {{ $labels.divco_certificate }} expires in {{ $value | humanizeDuration }}"
-            runbook: "Replace its file (divco certs). Servers use the new one within seconds."
+            runbook: "Replace its file (divco certs). Servers use the new one within seconds; Redis needs a restart."
         - alert: DivcoCertificateExpires
           expr: certificate:divco_certificate_left:seconds < 7 * 86400 and certificate:divco_certificate_left:ratio < 0.25
           labels: {severity: critical}

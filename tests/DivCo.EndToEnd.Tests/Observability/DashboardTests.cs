@@ -112,7 +112,7 @@ public sealed partial class DashboardTests
 
     /// <summary>
     /// Returns the queries of all dashboard panels and the series of all recording rules, by name. Replaces Grafana's
-    /// variable for the time range with a value. Leaves out queries about GPUs, because they have no data here.
+    /// variables with values. Leaves out queries about GPUs, because they have no data here.
     /// </summary>
     private static Dictionary<string, string> Expressions()
     {
@@ -141,6 +141,7 @@ public sealed partial class DashboardTests
                             .GetProperty("expr")
                             .GetString()!
                             .Replace("$__rate_interval", "15s", StringComparison.Ordinal)
+                            .Replace("$namespace", ".*", StringComparison.Ordinal)
                     );
                 }
             }

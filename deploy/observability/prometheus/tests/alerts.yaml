@@ -281,7 +281,7 @@ tests:
           - exp_labels: {severity: warning, divco_certificate: silo}
             exp_annotations:
               summary: "the certificate silo expires in 20d 0h 0m 0s"
-              runbook: "Replace its file (divco certs). Servers use the new one within seconds."
+              runbook: "Replace its file (divco certs). Servers use the new one within seconds; Redis needs a restart."
           - exp_labels: {severity: critical, divco_certificate: api}
             exp_annotations:
               summary: "the certificate api expires in 3d 0h 0m 0s"
