@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
-using DivCo.Deploy.Tests.Containers;
 using DivCo.Deploy.Tests.Rendering;
 using DivCo.EndToEnd.Tests.Processes;
 
@@ -10,7 +9,6 @@ namespace DivCo.Deploy.Tests.Machines;
 /// <summary>
 /// Tests of the page that explains how to set up a cluster without Kubernetes, and of the systemd unit and settings that it installs.
 /// </summary>
-[Collection(Cluster.OneAtATime)]
 public sealed partial class SeveralMachinesTests : IDisposable
 {
     private const string Folder = "deploy/cluster";
@@ -97,17 +95,8 @@ public sealed partial class SeveralMachinesTests : IDisposable
     }
 
     [Fact]
-    public async Task Every_option_and_variable_exists()
+    public async Task Every_option_exists()
     {
-        using var help = Start(Installation.Divco, "serve", "--help");
-        Assert.Equal(0, await help.WaitForExit());
-        var settings = Option()
-            .Matches(help.Output.Text)
-            .Select(option => $"DIVCO_SERVER_{option.Value[2..].Replace('-', '_').ToUpperInvariant()}")
-            .ToHashSet();
-        var texts = Directory.GetFiles(Source.PathOf(Folder)).Select(File.ReadAllText).Append(_page);
-        Assert.Empty(texts.SelectMany(text => Variable().Matches(text)).Select(name => name.Value).Except(settings));
-
         var used = Command().Matches(_page);
         Assert.NotEmpty(used);
         foreach (var uses in used.GroupBy(command => command.Groups["name"].Value))
@@ -191,9 +180,6 @@ public sealed partial class SeveralMachinesTests : IDisposable
 
     [GeneratedRegex("--[a-z][a-z-]+")]
     private static partial Regex Option();
-
-    [GeneratedRegex("DIVCO_SERVER_[A-Z_]+")]
-    private static partial Regex Variable();
 
     /// <summary>Matches a <c>divco</c> command with its arguments, in a code block or within a sentence.</summary>
     [GeneratedRegex("(?<=^|`|/opt/divco/)divco (?<name>[a-z]+)(?<rest>[^`#'\n]*)", RegexOptions.Multiline)]

@@ -9,22 +9,27 @@ public sealed class ContainerTests
     private static readonly string[] _probed = ["/health/startup", "/health/ready", "/health/live"];
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Every_container_is_restricted(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.All(overlay.Workloads, workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.All(manifests.Workloads, workload =>
         {
-            var (pod, container) = (workload.Pod.SecurityContext, workload.Container.SecurityContext);
-            Assert.Null(workload.Pod.InitContainers);
+            var pod = workload.Pod.SecurityContext;
             Assert.True(pod.RunAsNonRoot);
             Assert.True(pod.RunAsUser > 0 && pod.RunAsGroup > 0 && pod.FsGroup == pod.RunAsGroup);
             Assert.Equal("RuntimeDefault", pod.SeccompProfile.Type);
-            Assert.False(container.AllowPrivilegeEscalation);
-            Assert.True(container.ReadOnlyRootFilesystem);
-            Assert.Null(container.Privileged);
-            Assert.Equal(["ALL"], container.Capabilities.Drop);
-            Assert.Null(container.Capabilities.Add);
+            Assert.All(
+                workload.Pod.Containers.Concat(workload.Pod.InitContainers ?? []).Select(it => it.SecurityContext),
+                container =>
+                {
+                    Assert.False(container.AllowPrivilegeEscalation);
+                    Assert.True(container.ReadOnlyRootFilesystem);
+                    Assert.Null(container.Privileged);
+                    Assert.Equal(["ALL"], container.Capabilities.Drop);
+                    Assert.Null(container.Capabilities.Add);
+                }
+            );
             Assert.True(workload.Pod is { HostNetwork: null, HostPID: null, HostIPC: null, EnableServiceLinks: false });
             Assert.All(workload.Pod.Volumes, volume =>
                 Assert.True(
@@ -37,18 +42,14 @@ public sealed class ContainerTests
                 )
             );
         });
-        Assert.Equal(
-            "restricted",
-            Assert.Single(overlay.Of<V1Namespace>()).Metadata.Labels["pod-security.kubernetes.io/enforce"]
-        );
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Every_container_has_its_three_probes_at_a_port_it_has(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.All(overlay.Workloads, workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.All(manifests.Workloads, workload =>
         {
             V1Probe[] probes =
             [
@@ -67,11 +68,11 @@ public sealed class ContainerTests
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Every_container_has_requests_and_limits(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.All(overlay.Workloads, workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.All(manifests.Workloads, workload =>
         {
             var (requests, limits) = (workload.Container.Resources.Requests, workload.Container.Resources.Limits);
             Assert.All((string[])["cpu", "memory"], what =>
@@ -84,20 +85,25 @@ public sealed class ContainerTests
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
-    public async Task A_gateway_hands_out_results_and_cannot_change_them(string name)
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
+    public async Task A_gateway_can_change_only_the_uploads(string name)
     {
-        var gateway = (await Overlay.Render(name)).Workload("gateway");
-        Assert.True(gateway.Container.VolumeMounts.Single(mount => mount.Name == "results").ReadOnlyProperty);
+        var gateway = (await Manifests.Render(name)).Workload("gateway");
+        Assert.Equal(
+            ".uploads",
+            gateway
+                .Container.VolumeMounts.Single(mount => mount is { Name: "results", ReadOnlyProperty: not true })
+                .SubPath
+        );
     }
 
     /// <summary>A silo may need 5 s to hand over its trials, 300 s to save them, and 15 s to leave the cluster.</summary>
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task The_grace_period_is_longer_than_a_shutdown_takes(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.All(manifests.Workloads.Where(workload => workload.IsServer), workload =>
             Assert.True(
                 workload.Pod.TerminationGracePeriodSeconds
                     >= 5 + 300 + 15 + (workload.Container.Lifecycle?.PreStop?.Sleep.Seconds ?? 0) + 10
@@ -107,24 +113,24 @@ public sealed class ContainerTests
 
     /// <summary>A pod that requests no GPU still sees all GPUs of its node, unless NVIDIA_VISIBLE_DEVICES is set to "void".</summary>
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task A_pod_without_a_GPU_request_sees_no_GPU(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.All(manifests.Workloads.Where(workload => workload.IsServer), workload =>
         {
             var isVoid = workload.Container.Env.Any(variable =>
                 variable is { Name: "NVIDIA_VISIBLE_DEVICES", Value: "void" }
             );
             Assert.Equal(workload.Container.Resources.Limits.ContainsKey("nvidia.com/gpu"), !isVoid);
             Assert.Equal(
-                workload.Container.Args.Any(word => word.StartsWith("cuda:", StringComparison.Ordinal)),
+                workload.Container.Args.Any(word => word.StartsWith("--devices=cuda:", StringComparison.Ordinal)),
                 !isVoid
             );
         });
         Assert.Equal(
             !name.StartsWith("local", StringComparison.Ordinal),
-            overlay.Workload("worker").Container.Resources.Limits.ContainsKey("nvidia.com/gpu")
+            manifests.Workload("worker").Container.Resources.Limits.ContainsKey("nvidia.com/gpu")
         );
     }
 }

@@ -13,8 +13,8 @@ public sealed class ImageTests
     [Fact]
     public async Task It_starts_what_the_manifests_start_as_the_user_they_name()
     {
-        var overlay = await Overlay.Render("local");
-        Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
+        var manifests = await Manifests.Render("local");
+        Assert.All(manifests.Workloads.Where(workload => workload.IsServer), workload =>
         {
             var words = workload.Container.Command.Select(word => $"\"{word}\"");
             Assert.Contains($"ENTRYPOINT [{string.Join(", ", words)}]", _lines);
@@ -23,7 +23,7 @@ public sealed class ImageTests
                 _lines
             );
         });
-        var exposed = overlay
+        var exposed = manifests
             .Workloads.Where(workload => workload.IsServer)
             .SelectMany(workload => workload.Container.Ports)
             .Select(port => port.ContainerPort)
@@ -51,7 +51,7 @@ public sealed class ImageTests
             line.Contains("deploy/release/pack --folder /layers/app --torch ${TORCH_BACKEND}", StringComparison.Ordinal)
         );
         Assert.Contains(
-            $"docker build -f deploy/docker/Dockerfile -t divco-cluster:{Source.Version} .",
+            $"docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t divco-cluster:{Source.Version} .",
             Source.Read("deploy/docker/Dockerfile"),
             StringComparison.Ordinal
         );

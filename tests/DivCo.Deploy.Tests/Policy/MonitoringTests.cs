@@ -7,21 +7,23 @@ using k8s.Models;
 namespace DivCo.Deploy.Tests.Policy;
 
 /// <summary>
-/// Tests of the Kustomize component for monitoring. Prometheus must find every server, at a port that the
-/// network policies open. The component must have the same rules and dashboards as deploy/observability.
+/// Tests of the objects for the Prometheus operator. Prometheus must find every server, at a port that the
+/// network policies open. The operator must get the same rules and dashboards as a Prometheus without it.
 /// </summary>
 public sealed partial class MonitoringTests
 {
+    private const string Observability = "resources: [deploy/observability]";
+
     [Fact]
     public async Task Every_server_is_scraped_at_a_port_it_has_and_serves_metrics()
     {
-        var overlay = await Overlay.Render("local+monitoring");
-        var monitor = Assert.Single(overlay.Of<PodMonitor>());
+        var manifests = await Manifests.Render("local", "monitoring.enabled=true");
+        var monitor = Assert.Single(manifests.Of<PodMonitor>());
         Assert.Equal(
-            overlay.Workloads.Where(workload => workload.IsServer),
-            overlay.Workloads.Where(workload => monitor.Spec.Selector.Selects(workload.Labels))
+            manifests.Workloads.Where(workload => workload.IsServer),
+            manifests.Workloads.Where(workload => monitor.Spec.Selector.Selects(workload.Labels))
         );
-        Assert.All(overlay.Workloads.Where(workload => workload.IsServer), workload =>
+        Assert.All(manifests.Workloads.Where(workload => workload.IsServer), workload =>
         {
             Assert.Equal(
                 "/metrics",
@@ -40,7 +42,7 @@ public sealed partial class MonitoringTests
     [Fact]
     public async Task The_Prometheus_operator_gets_the_rules_of_the_files_for_Prometheus()
     {
-        var overlay = await Overlay.Render("local+monitoring");
+        var manifests = await Manifests.Kustomize(Observability);
         var groups = ((string[])["recording", "alerts"])
             .Select(name => Source.Read($"deploy/observability/prometheus/{name}.yaml"))
             .SelectMany(text => KubernetesYaml.Deserialize<RuleFile>(text, strict: true).Groups)
@@ -48,21 +50,19 @@ public sealed partial class MonitoringTests
         Assert.Equal(["divco-recording", "divco-alerts"], groups.Select(group => group.Name));
         Assert.True(
             JsonSerializer.Serialize(groups)
-                == JsonSerializer.Serialize(Assert.Single(overlay.Of<PrometheusRule>()).Spec.Groups),
+                == JsonSerializer.Serialize(Assert.Single(manifests.Of<PrometheusRule>()).Spec.Groups),
             "prometheus-rule.yaml is outdated; run deploy/observability/rules"
         );
     }
 
-    [Theory]
-    [InlineData("", "kube-prometheus-stack")]
-    [InlineData("labels: [{pairs: {release: mine}}]", "mine")]
-    public async Task The_stack_selects_rules_and_monitors_by_a_label_that_can_be_set(string setting, string release)
+    [Fact]
+    public async Task The_monitor_names_servers_by_their_pods_and_has_the_label_that_selects_it()
     {
-        var overlay = await Overlay.Render("local+monitoring", setting);
-        Assert.All(
-            (IEnumerable<IKubernetesObject<V1ObjectMeta>>)
-                [.. overlay.Of<PrometheusRule>(), Assert.Single(overlay.Of<PodMonitor>())],
-            it => Assert.Equal(release, it.Metadata.Labels["release"])
+        var manifests = await Manifests.Render("local", "monitoring.enabled=true,monitoring.labels.release=mine");
+        var monitor = Assert.Single(manifests.Of<PodMonitor>());
+        Assert.Equal("mine", monitor.Metadata.Labels["release"]);
+        Assert.Contains(monitor.Spec.PodMetricsEndpoints.Single().Relabelings, it =>
+            it is { SourceLabels: ["__meta_kubernetes_pod_name"], TargetLabel: "instance" }
         );
     }
 
@@ -70,12 +70,14 @@ public sealed partial class MonitoringTests
     [Fact]
     public async Task The_alerts_know_the_job_of_the_monitor()
     {
-        var overlay = await Overlay.Render("local+monitoring");
-        var monitor = Assert.Single(overlay.Of<PodMonitor>()).Metadata;
-        var rules = Assert.Single(overlay.Of<PrometheusRule>()).Spec.Groups.SelectMany(group => group.Rules);
+        var manifests = await Manifests.Render("local", "monitoring.enabled=true");
+        var monitor = Assert.Single(manifests.Of<PodMonitor>()).Metadata;
+        var rules = Assert
+            .Single((await Manifests.Kustomize(Observability)).Of<PrometheusRule>())
+            .Spec.Groups.SelectMany(group => group.Rules);
         var jobs = rules.SelectMany(rule => Job().Matches(rule.Expr)).Select(match => match.Groups[1].Value).ToList();
         Assert.NotEmpty(jobs);
-        Assert.All(jobs, job => Assert.Matches($"^(?:{job})$", $"{monitor.NamespaceProperty}/{monitor.Name}"));
+        Assert.All(jobs, job => Assert.Matches($"^(?:{job})$", $"team-a/{monitor.Name}"));
         Assert.All(jobs, job => Assert.Matches($"^(?:{job})$", "divco"));
     }
 
@@ -92,8 +94,8 @@ public sealed partial class MonitoringTests
     public async Task The_dashboards_are_those_of_the_repository()
     {
         const string Folder = "deploy/observability/grafana/dashboards";
-        var overlay = await Overlay.Render("local+monitoring");
-        var map = Assert.Single(overlay.Of<V1ConfigMap>(), it => it.Metadata.Name == "divco-dashboards");
+        var manifests = await Manifests.Kustomize(Observability);
+        var map = Assert.Single(manifests.Of<V1ConfigMap>(), it => it.Metadata.Name == "divco-dashboards");
         Assert.Equal(
             Directory.GetFiles(Source.PathOf(Folder)).Select(file => Path.GetFileName(file)!).Order(),
             map.Data.Keys.Order()

@@ -30,35 +30,35 @@ public sealed class NetworkTests
     ];
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Exactly_the_needed_incoming_connections_are_allowed(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.Equal(_needed, LetIn(overlay).Order(StringComparer.Ordinal));
+        var manifests = await Manifests.Render(name);
+        Assert.Equal(_needed, LetIn(manifests).Order(StringComparer.Ordinal));
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Every_allowed_incoming_connection_is_also_allowed_as_outgoing(string name)
     {
-        var overlay = await Overlay.Render(name);
+        var manifests = await Manifests.Render(name);
         Assert.Equal(
             _needed.Where(line =>
                 !line.StartsWith(Anybody, StringComparison.Ordinal)
                 && !line.StartsWith("monitoring", StringComparison.Ordinal)
             ),
-            LetOut(overlay).Order(StringComparer.Ordinal)
+            LetOut(manifests).Order(StringComparer.Ordinal)
         );
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Every_port_of_a_container_has_a_policy(string name)
     {
-        var overlay = await Overlay.Render(name);
-        var letIn = LetIn(overlay).Select(line => line.Split(" > ")[1]).ToHashSet();
+        var manifests = await Manifests.Render(name);
+        var letIn = LetIn(manifests).Select(line => line.Split(" > ")[1]).ToHashSet();
         Assert.Empty(
-            overlay
+            manifests
                 .Workloads.SelectMany(workload =>
                     workload.Container.Ports.Select(port => $"{workload.Component}: {port.Name}")
                 )
@@ -67,72 +67,71 @@ public sealed class NetworkTests
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task Connections_without_a_policy_are_denied(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.Single(overlay.Of<V1NetworkPolicy>(), policy =>
-            policy.Spec is { Ingress: null, Egress: null, PodSelector: { MatchLabels: null, MatchExpressions: null } }
-            && policy.Spec.PolicyTypes.Order().SequenceEqual(["Egress", "Ingress"])
+        var manifests = await Manifests.Render(name);
+        var policies = manifests.Of<V1NetworkPolicy>().Select(policy => policy.Spec).ToList();
+        Assert.All(policies, policy => Assert.Equal(["Ingress", "Egress"], policy.PolicyTypes));
+        Assert.All(manifests.Workloads, workload =>
+            Assert.Contains(policies, policy => policy.PodSelector.Selects(workload.Labels))
         );
-        Assert.All(overlay.Of<V1NetworkPolicy>(), policy =>
-            Assert.Contains(overlay.Workloads, workload => policy.Spec.PodSelector.Selects(workload.Labels))
+    }
+
+    [Fact]
+    public async Task No_policy_concerns_the_other_pods_of_a_team()
+    {
+        Dictionary<string, string> labels = new() { ["app.kubernetes.io/component"] = "worker" };
+        Assert.DoesNotContain((await Manifests.Render("local")).Of<V1NetworkPolicy>(), policy =>
+            policy.Spec.PodSelector.Selects(labels)
         );
     }
 
     /// <summary>With NodeLocal DNSCache, DNS queries go to an address of the node, which no selector of pods or namespaces matches.</summary>
     [Fact]
-    public async Task DNS_queries_are_allowed_to_any_address()
+    public async Task Outside_of_the_installation_servers_reach_only_DNS_at_any_address_and_a_collector()
     {
-        var overlay = await Overlay.Render("local");
-        var policy = Assert.Single(overlay.Of<V1NetworkPolicy>(), policy => policy.Metadata.Name == "names");
-        Assert.All(overlay.Workloads, workload => Assert.True(policy.Spec.PodSelector.Selects(workload.Labels)));
-        var rule = Assert.Single(policy.Spec.Egress);
-        Assert.Null(rule.To);
-        Assert.Equal(["TCP 53", "UDP 53"], rule.Ports.Select(port => $"{port.Protocol} {port.Port.Value}").Order());
-    }
-
-    [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
-    public async Task Every_server_may_send_telemetry_to_a_collector(string name)
-    {
-        var overlay = await Overlay.Render(name);
-        var policy = Assert.Single(overlay.Of<V1NetworkPolicy>(), policy => policy.Metadata.Name == "telemetry");
-        Assert.Equal(
-            overlay.Workloads.Where(workload => workload.IsServer),
-            overlay.Workloads.Where(workload => policy.Spec.PodSelector.Selects(workload.Labels))
+        var manifests = await Manifests.Render("local");
+        Assert.All(manifests.Workloads.Where(workload => workload.IsServer), workload =>
+            Assert.Equal(
+                ["anybody: UDP 53", "anybody: TCP 53", "monitoring: TCP 4317", "monitoring: TCP 4318"],
+                from policy in manifests.Of<V1NetworkPolicy>()
+                where policy.Spec.PodSelector.Selects(workload.Labels)
+                from rule in policy.Spec.Egress
+                where rule.To?.All(peer => peer.NamespaceSelector is null) != true
+                from peer in Peers(manifests, rule.To)
+                from port in rule.Ports
+                select $"{peer}: {port.Protocol} {port.Port.Value}"
+            )
         );
-        var rule = Assert.Single(policy.Spec.Egress);
-        Assert.Equal(["monitoring"], Peers(overlay, rule.To));
-        Assert.Equal(["4317", "4318"], rule.Ports.Select(port => port.Port.Value));
     }
 
-    private static IEnumerable<string> LetIn(Overlay overlay) =>
-        from policy in overlay.Of<V1NetworkPolicy>()
-        from target in overlay.Workloads
+    private static IEnumerable<string> LetIn(Manifests manifests) =>
+        from policy in manifests.Of<V1NetworkPolicy>()
+        from target in manifests.Workloads
         where policy.Spec.PodSelector.Selects(target.Labels)
         from rule in policy.Spec.Ingress ?? []
-        from source in Peers(overlay, rule.FromProperty)
+        from source in Peers(manifests, rule.FromProperty)
         from port in rule.Ports
         select $"{source} > {target.Component}: {target.Container.Ports.Single(it => it.Name == port.Port.Value).Name}";
 
-    private static IEnumerable<string> LetOut(Overlay overlay) =>
-        from policy in overlay.Of<V1NetworkPolicy>()
-        from source in overlay.Workloads
+    private static IEnumerable<string> LetOut(Manifests manifests) =>
+        from policy in manifests.Of<V1NetworkPolicy>()
+        from source in manifests.Workloads
         where policy.Spec.PodSelector.Selects(source.Labels)
         from rule in policy.Spec.Egress ?? []
         where rule.To?.All(peer => peer.NamespaceSelector is null) == true
-        from target in Peers(overlay, rule.To)
+        from target in Peers(manifests, rule.To)
         from port in rule.Ports
-        select $"{source.Component} > {target}: {overlay.Workload(target).Container.Ports.Single(it => it.Name == port.Port.Value).Name}";
+        select $"{source.Component} > {target}: {manifests.Workload(target).Container.Ports.Single(it => it.Name == port.Port.Value).Name}";
 
-    private static IEnumerable<string> Peers(Overlay overlay, IList<V1NetworkPolicyPeer>? peers) =>
+    private static IEnumerable<string> Peers(Manifests manifests, IList<V1NetworkPolicyPeer>? peers) =>
         peers is null
             ? [Anybody]
             : peers.SelectMany(peer =>
                 peer.NamespaceSelector is { } space
                     ? [space.MatchLabels["kubernetes.io/metadata.name"]]
-                    : overlay
+                    : manifests
                         .Workloads.Where(workload => peer.PodSelector.Selects(workload.Labels))
                         .Select(workload => workload.Component)
             );

@@ -1,4 +1,5 @@
-using DivCo.Deploy.Tests.Containers;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using DivCo.Deploy.Tests.Rendering;
 using DivCo.EndToEnd.Tests.Processes;
 using k8s.Models;
@@ -8,51 +9,43 @@ namespace DivCo.Deploy.Tests.Policy;
 /// <summary>
 /// Tests of the Secrets that the manifests use. The script deploy/kubernetes/secrets must create all of them, and no manifest may contain one itself.
 /// </summary>
-public sealed class SecretTests(Cluster cluster) : IClassFixture<Cluster>
+public sealed class SecretTests : IDisposable
 {
-    [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
-    public async Task Every_key_that_is_asked_for_is_made(string name)
+    private readonly string _keys = Directory.CreateTempSubdirectory("divco-keys-").FullName;
+
+    public void Dispose() => Directory.Delete(_keys, recursive: true);
+
+    [Fact]
+    public async Task Every_key_that_is_asked_for_is_made_and_a_renewal_keeps_the_names()
     {
-        var overlay = await Overlay.Render(name);
-        var made = (await cluster.Secrets())
-            .SelectMany(secret => secret.Value.Keys.Select(key => $"{secret.Key}: {key}"))
-            .Order();
-        var asked = overlay.Workloads.SelectMany(workload => workload.Pod.Volumes).SelectMany(Asked).Distinct().Order();
-        Assert.Equal(made, asked);
+        var manifests = await Manifests.Render("local");
+        await Tool.Run(Installation.Divco, ["token", "alice", "--file", Path.Combine(_keys, "tokens")]);
+        await MakeSecrets("--host", "divco.example.com");
+        var secrets = await MakeSecrets();
+
+        Assert.Equal(
+            manifests.Workloads.SelectMany(workload => workload.Pod.Volumes).SelectMany(Asked).Distinct().Order(),
+            secrets.SelectMany(secret => secret.Data.Keys.Select(key => $"{secret.Metadata.Name}: {key}")).Order()
+        );
+        Assert.All(secrets, secret => Assert.Equal("team-a", secret.Metadata.NamespaceProperty));
+        var tls = secrets.Single(secret => secret.Metadata.Name == "divco-tls");
+        using var api = X509Certificate2.CreateFromPem(Encoding.ASCII.GetString(tls.Data["api.crt"]));
+        Assert.All((string[])["divco.example.com", "divco-gateway.team-a.svc", "localhost"], host =>
+            Assert.True(api.MatchesHostname(host), host)
+        );
     }
 
     [Theory]
-    [MemberData(nameof(Overlay.All), MemberType = typeof(Overlay))]
+    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
     public async Task No_secret_is_among_the_manifests_nor_in_an_environment(string name)
     {
-        var overlay = await Overlay.Render(name);
-        Assert.Empty(overlay.Of<V1Secret>());
-        Assert.All(overlay.Workloads, workload =>
+        var manifests = await Manifests.Render(name);
+        Assert.Empty(manifests.Of<V1Secret>());
+        Assert.All(manifests.Workloads, workload =>
         {
             Assert.Null(workload.Container.EnvFrom);
             Assert.All(workload.Container.Env, variable => Assert.Null(variable.ValueFrom?.SecretKeyRef));
         });
-    }
-
-    [Fact]
-    public async Task Another_run_adds_a_token_for_another_user()
-    {
-        await cluster.Secrets();
-        using var script = new DivcoProcess(
-            "secrets",
-            Source.PathOf("deploy/kubernetes/secrets"),
-            [cluster.Keys, "--user", "alice", "--user", "bob"],
-            new Dictionary<string, string>(),
-            cluster.Folder
-        );
-        Assert.True(await script.WaitForExit() == 0, $"{script}");
-        Assert.Single(script.Errors.Lines, line => line.StartsWith("divco_", StringComparison.Ordinal));
-        Assert.Mentions(script.Errors.Text, "alice", "already");
-        Assert.Equal(
-            ["alice", "bob"],
-            File.ReadLines(Path.Combine(cluster.Keys, "tokens")).Select(line => line.Split(' ')[0])
-        );
     }
 
     private static IEnumerable<string> Asked(V1Volume volume)
@@ -62,5 +55,17 @@ public sealed class SecretTests(Cluster cluster) : IClassFixture<Cluster>
             source.Secret.Items.Select(item => $"{source.Secret.Name}: {item.Key}")
         );
         return plain.Concat(projected);
+    }
+
+    private async Task<List<V1Secret>> MakeSecrets(params string[] options)
+    {
+        var path = $"PATH={Path.GetDirectoryName(Installation.Divco)}:{Environment.GetEnvironmentVariable("PATH")}";
+        var script = Source.PathOf("deploy/kubernetes/secrets");
+        return
+        [
+            .. new Manifests(
+                await Tool.Run("env", [path, script, _keys, "--namespace", "team-a", .. options])
+            ).Of<V1Secret>(),
+        ];
     }
 }

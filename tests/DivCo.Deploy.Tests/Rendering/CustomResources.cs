@@ -76,6 +76,15 @@ internal sealed class PodMetricsEndpoint
     public string Path { get; set; } = "";
 
     public string Interval { get; set; } = "";
+
+    public IList<Relabeling> Relabelings { get; set; } = [];
+}
+
+internal sealed class Relabeling
+{
+    public IList<string> SourceLabels { get; set; } = [];
+
+    public string TargetLabel { get; set; } = "";
 }
 
 internal sealed class PrometheusRule : IKubernetesObject<V1ObjectMeta>

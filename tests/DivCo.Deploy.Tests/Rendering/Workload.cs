@@ -22,14 +22,5 @@ internal sealed record Workload(
     /// <summary>True if this is a server of the product, not Redis.</summary>
     public bool IsServer => Container.Command[0] == "/app/divco";
 
-    /// <summary>
-    /// Returns the name of a pod. For a StatefulSet, it's the name that Kubernetes uses. For
-    /// a Deployment, Kubernetes adds random letters, so the returned name is only an example.
-    /// </summary>
-    public string PodName(int ordinal) =>
-        Object is V1StatefulSet
-            ? $"{Object.Metadata.Name}-{ordinal}"
-            : $"{Object.Metadata.Name}-6d4cf56db6-x8v4{ordinal}";
-
     public int PortOf(string name) => Container.Ports.Single(port => port.Name == name).ContainerPort;
 }

@@ -1,0 +1,12 @@
+# For a cluster with a single node and without GPUs, such as kind or minikube on a laptop.
+storage: {accessMode: ReadWriteOnce, size: 20Gi}
+gateway:
+  replicas: 1
+  resources: {requests: {cpu: 100m}}
+control:
+  replicas: 1
+  resources: {requests: {cpu: 100m, memory: 256Mi}}
+worker:
+  gpus: 0
+  cpus: 1
+  resources: {requests: {cpu: 500m, memory: 1Gi}}

@@ -1,0 +1,28 @@
+using DivCo.Deploy.Tests.Rendering;
+using DivCo.EndToEnd.Tests.Processes;
+
+namespace DivCo.Deploy.Tests;
+
+/// <summary>The test on a real Kubernetes. It runs shell commands from a page, so it's written in shell too; see tests/kubernetes.</summary>
+[Trait("speed", "long")]
+public sealed class KubernetesTests
+{
+    private const int Skipped = 77;
+
+    [Fact]
+    public async Task Two_teams_follow_the_page_and_get_the_weights_of_a_local_run()
+    {
+        // Unlike a kill from here, timeout also ends the script's children.
+        using var test = new DivcoProcess(
+            "kubernetes",
+            "timeout",
+            ["--kill-after=1m", "60m", "tests/kubernetes/run"],
+            new Dictionary<string, string>(),
+            Source.PathOf("")
+        );
+        var code = await test.WaitForExit(TimeSpan.FromMinutes(62));
+        Assert.SkipWhen(code == Skipped, test.Errors.Text);
+        Assert.True(code == 0, $"{test}");
+        TestContext.Current.TestOutputHelper?.WriteLine(test.Output.Text);
+    }
+}
