@@ -1,5 +1,4 @@
 using System.Text.Json;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -36,9 +35,9 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
         using var buffers =
             network.Buffers.Length == 0 ? null : InitialWeights.Create(network.Buffers, 0, ComputeDevice.Cpu);
         using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, ComputeDevice.Cpu);
-        var latents = arange(40, dtype: float32).sin().view(4, 10).requires_grad_();
+        var latents = tensor(Enumerable.Range(0, 40).Select(i => MathF.Sin(i)).ToArray()).view(4, 10).requires_grad_();
         var images = network.Call(parameters.Leaves, new CallBuffers(buffers, changes), latents, eye(4))[0];
-        autograd.backward(images.square().sum());
+        autograd.backward((images * images).sum());
 
         Assert.All(expected, result =>
         {
@@ -48,7 +47,7 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
                 "images" => images.detach(),
                 "latents" => latents.grad,
                 _ when parameters.Leaves.TryGetValue(name, out var weight) => weight.grad,
-                _ => buffers!.Constants[name].add(changes!.Constants[name]),
+                _ => Layers.Add(buffers!.Constants[name], changes!.Constants[name]),
             };
             Assert.NotNull(found);
             var tolerance = 1e-4f * (1 + result.Value.Max(MathF.Abs));
