@@ -4,6 +4,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
+using DivCo.Cluster.Commands;
 
 namespace DivCo.Cli;
 
@@ -302,7 +303,8 @@ internal static class CommandTree
                 "schema",
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
-            NetworkCheck.CreateTestCommand(invoke),
+            NetworkCheck.CreateTestCommand(invoke, NetworkTest.Command),
+            NetworkCheck.CreateTestCommand(invoke, NetworkTest.OutlineCommand),
             NetworkCheck.CreateCompareCommand(invoke),
         };
 

@@ -74,8 +74,10 @@ internal static class NetworkCheck
         return file.With(violations[true], violations[false]);
     }
 
-    public static Command CreateTestCommand(Invocation invoke) =>
-        CreateChildCommand(NetworkTest.Command, invoke, (files, _) => files.SelectMany(NetworkTest.RunHere));
+    public static Command CreateTestCommand(Invocation invoke, string name) =>
+        CreateChildCommand(name, invoke, (files, _) =>
+            files.SelectMany(file => NetworkTest.RunHere(file, name == NetworkTest.OutlineCommand))
+        );
 
     public static Command CreateCompareCommand(Invocation invoke) =>
         CreateChildCommand(NetworkComparison.Command, invoke, (unusable, devices) =>

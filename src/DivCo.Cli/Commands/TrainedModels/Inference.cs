@@ -61,7 +61,8 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
             // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network. Only the generator is compiled.
             if (
                 checkpoint.Config.Model.Generator is { } file
-                && NetworkTest.RunAsync(file, cancel).GetAwaiter().GetResult() is ({ } error, _)
+                && NetworkTest.RunAsync(file, cancel, NetworkTest.OutlineCommand).GetAwaiter().GetResult()
+                    is ({ } error, _)
             )
             {
                 throw new CommandException(

@@ -21,15 +21,18 @@ public static class NetworkCheck
     /// and for GPUs, with and without second derivatives.
     /// </summary>
     /// <param name="path">Path of a file written by <c>torch.export.save</c>.</param>
+    /// <param name="isOutline">
+    /// True for a checkpoint's copy of a network. Its parameters are zeros, so its results aren't checked: spectral norm divides by zero then.
+    /// </param>
     /// <returns>
     /// The reason why GPUs can't train the network, worded like the message of <see cref="ExportedNetworkException"/>. Null if GPUs can train it.
     /// </returns>
     /// <exception cref="ExportedNetworkException">The network can't be trained. The message says why and what to do.</exception>
-    public static string? Run(string path)
+    public static string? Run(string path, bool isOutline = false)
     {
         var archive = ExportedArchive.Read(path);
         var network = new ExportedNetwork(archive, "network", ComputeDevice.Cpu);
-        Run(network, _rows);
+        Run(network, isOutline, _rows);
         try
         {
             // The versions for GPUs also run on the CPU, so they can be tested here.
@@ -38,7 +41,11 @@ public static class NetworkCheck
             {
                 if (tested.Add(TorchScriptWriter.Write(archive.Program.GraphModule.Graph, isForGpus, isForR1)))
                 {
-                    Run(new ExportedNetwork(archive, "network", ComputeDevice.Cpu, false, isForGpus, isForR1), _rows);
+                    Run(
+                        new ExportedNetwork(archive, "network", ComputeDevice.Cpu, false, isForGpus, isForR1),
+                        isOutline,
+                        _rows
+                    );
                 }
             }
 
@@ -51,7 +58,7 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Tests whether a network that passed <see cref="Run(string)"/> also works with a single row. Networks with batch norm after a linear layer fail
+    /// Tests whether a network that passed <see cref="Run(string, bool)"/> also works with a single row. Networks with batch norm after a linear layer fail
     /// this test.
     /// </summary>
     /// <exception cref="ExportedNetworkException">The network doesn't work with one row. The message says why and what to do.</exception>
@@ -59,7 +66,7 @@ public static class NetworkCheck
     {
         try
         {
-            Run(new ExportedNetwork(ExportedArchive.Read(path), "network", ComputeDevice.Cpu), 1);
+            Run(new ExportedNetwork(ExportedArchive.Read(path), "network", ComputeDevice.Cpu), isOutline: false, 1);
         }
         catch (ExportedNetworkException e)
         {
@@ -71,7 +78,7 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string)"/>. A generator also makes
+    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string, bool)"/>. A generator also makes
     /// sample images.
     /// </summary>
     /// <param name="network">A network that a task has opened on <paramref name="device"/>.</param>
@@ -138,7 +145,7 @@ public static class NetworkCheck
         }
     }
 
-    private static void Run(ExportedNetwork network, params int[] counts)
+    private static void Run(ExportedNetwork network, bool isOutline, params int[] counts)
     {
         if (network.Outputs.Count > 2)
         {
@@ -152,7 +159,7 @@ public static class NetworkCheck
             try
             {
                 WithState(network, ComputeDevice.Cpu, rows, (parameters, statistics) =>
-                    Try(network, parameters, statistics, rows)
+                    Try(network, parameters, statistics, rows, isOutline)
                 );
             }
             catch (ExternalException e)
@@ -187,7 +194,13 @@ public static class NetworkCheck
         test(parameters, new CallBuffers(buffers, changes) { Masks = masks.Length == 0 ? null : masks });
     }
 
-    private static void Try(ExportedNetwork network, FlatTensors parameters, CallBuffers statistics, int rows)
+    private static void Try(
+        ExportedNetwork network,
+        FlatTensors parameters,
+        CallBuffers statistics,
+        int rows,
+        bool isOutline
+    )
     {
         Tensor[] inputs =
         [
@@ -196,7 +209,11 @@ public static class NetworkCheck
             ),
         ];
         var outputs = CallWithoutWrites(network, parameters, statistics, inputs);
-        if (statistics.Result is { } changes && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0])
+        if (
+            !isOutline
+            && statistics.Result is { } changes
+            && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0]
+        )
         {
             throw new ExportedNetworkException(
                 rows == 1
@@ -207,6 +224,11 @@ public static class NetworkCheck
 
         var again = network.Call(parameters.Leaves, statistics, inputs);
         _ = network.Call(parameters.Constants, statistics with { Result = null, Masks = null }, inputs);
+        if (isOutline)
+        {
+            return;
+        }
+
         for (var i = 0; i < outputs.Length; i++)
         {
             var (output, shape) = (outputs[i], network.Outputs[i]);

@@ -1,3 +1,4 @@
+using DivCo.Training.Export;
 using DivCo.Training.Tasks.Exported;
 
 namespace DivCo.Training.Tests.Tasks.Exported;
@@ -12,6 +13,22 @@ public sealed class BadNetworkTests
     [InlineData("one-input.pt2", "first input", "torch.export")]
     public void A_common_mistake_is_refused_with_its_reason(string file, params string[] values) =>
         Refused(values, () => ExportedNetworks.Open(file));
+
+    [Fact]
+    public void A_checkpoints_copy_of_a_network_with_spectral_norm_is_accepted_although_its_weights_are_zeros()
+    {
+        var path = Path.GetTempFileName();
+        try
+        {
+            File.WriteAllBytes(path, NetworkOutline.Read(ExportedNetworks.PathOf("discriminator.pt2")).Bytes.Span);
+            Assert.Throws<ExportedNetworkException>(() => NetworkCheck.Run(path));
+            Assert.Null(NetworkCheck.Run(path, isOutline: true));
+        }
+        finally
+        {
+            File.Delete(path);
+        }
+    }
 
     [Fact]
     public void A_discriminator_without_features_is_told_how_to_add_them()
