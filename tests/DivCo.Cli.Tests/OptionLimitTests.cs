@@ -76,7 +76,11 @@ public sealed class OptionLimitTests : IDisposable
         Assert.True(isHarmless);
 
         ServerConfiguration Configure(double value) =>
-            new([new(key, $"{value}"), new("devices", "sim:1024"), new("sim_step", "600s")], _ => null, file: null);
+            new(
+                [new(key, $"{value}"), new("devices", "sim:1024"), new("sim_step", "600s")],
+                new Dictionary<string, string?>(),
+                file: null
+            );
     }
 
     private static bool IsNumeric(Type type)

@@ -1,5 +1,4 @@
 using DivCo.Deploy.Tests.Rendering;
-using k8s.Models;
 
 namespace DivCo.Deploy.Tests.Policy;
 
