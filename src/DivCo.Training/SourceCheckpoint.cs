@@ -117,7 +117,18 @@ public sealed class SourceCheckpoint
     }
 
     private bool IsTakenWhole(TensorSpec tensor, TensorRecord old) =>
-        tensor.Shape.SequenceEqual(old.Shape) && !IsPretrained(tensor);
+        tensor.Shape.SequenceEqual(old.Shape)
+        && !IsPretrained(tensor)
+        && (_classes.SequenceEqual(_oldClasses) || FindBuiltInClassAxis(tensor) is null);
+
+    /// <summary>Returns the axis of a built-in network's tensor whose last rows belong to the classes. Null for other tensors.</summary>
+    private int? FindBuiltInClassAxis(TensorSpec tensor) =>
+        tensor.Name switch
+        {
+            "generator.layer1.weight" when _config.Model.Generator is null => 0,
+            "discriminator.layer1.weight" when _config.Model.Discriminator is null => 1,
+            _ => null,
+        };
 
     /// <summary>Returns true for the tensors of <c>model.encoder</c>. No trial trains them, so they always come from the trial's own file.</summary>
     private bool IsPretrained(TensorSpec tensor) =>
@@ -133,11 +144,10 @@ public sealed class SourceCheckpoint
         var network = tensor.Name.StartsWith("generator.", StringComparison.Ordinal)
             ? _config.Model.Generator
             : _config.Model.Discriminator;
-        IEnumerable<int> candidates = (network, tensor.Name) switch
+        IEnumerable<int> candidates = (network, FindBuiltInClassAxis(tensor)) switch
         {
             _ when _classes.SequenceEqual(_oldClasses) || IsPretrained(tensor) => [],
-            (null, "generator.layer1.weight") => [0],
-            (null, "discriminator.layer1.weight") => [1],
+            (_, { } known) => [known],
             (not null, _) when added != 0 => Enumerable.Range(0, shape.Length),
             _ => [],
         };
@@ -165,6 +175,9 @@ public sealed class SourceCheckpoint
         }
 
         List<string> parts = [$"starts from {source}, and takes {taken.Count} of {all.Count} tensors"];
+        Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)));
+        Compare("generated images", _manifest.Format, _dataset.Preparation?.Format);
+        Compare("inputs", _manifest.InputFormat, _dataset.Preparation?.InputFormat);
         Add("tensors that start anew", all.Except(taken).Select(one => one.Name));
         Add("tensors with rows for the classes", byClass.Select(one => one.Name));
         if (byClass.Count > 0)
@@ -182,6 +195,20 @@ public sealed class SourceCheckpoint
         }
 
         return string.Join("; ", parts);
+
+        static IEnumerable<string> NetworksOf(List<TensorSpec> tensors) =>
+            tensors.Where(one => one.Shape.Length > 1).Select(one => one.Name.Split('.')[0]);
+
+        void Compare(string images, PixelFormat? before, PixelFormat? now)
+        {
+            const string Usual = "8-bit images";
+            if (before != now)
+            {
+                parts.Add(
+                    $"the networks must learn the values of the {images} again: they were {before?.ToString() ?? Usual}, and are now {now?.ToString() ?? Usual}"
+                );
+            }
+        }
 
         void Add(string what, IEnumerable<string> names)
         {

@@ -150,6 +150,42 @@ public sealed class SourceCheckpointTests : IDisposable
     }
 
     [Fact]
+    public void A_tensor_whose_rows_only_happen_to_be_as_many_starts_anew()
+    {
+        _parent.Run(_config, workers: 1);
+        var data = LabelledImages.WithoutImages([.. TestTrials.Modes.ClassNames, "stars"], 1, 32);
+        var config = _config with { Model = _config.Model with { LatentDim = _config.Model.LatentDim - 1 } };
+        using var fresh = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        using var child = Start(_parent.Written[^1], config, data, out var taken);
+        const string First = "generator.layer1.weight";
+        Assert.Equal(Read(fresh)[First].Values.ToArray(), Read(child)[First].Values.ToArray());
+        Assert.Mentions(taken, "anew", First);
+    }
+
+    [Fact]
+    public void Another_range_and_a_network_without_any_layer_of_the_source_are_named()
+    {
+        _parent.Run(_config, workers: 1);
+        var state = _parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash);
+        var source = _parent.Checkpoints.Write(
+            new TrainingSnapshot(3, [.. state.Weights.Where(one => one.Name.StartsWith('d'))], []),
+            new CheckpointFacts(
+                "a/0",
+                "",
+                1,
+                "",
+                new Dictionary<string, double>(),
+                ClassNames: TestTrials.Modes.ClassNames
+            )
+            {
+                Preparation = new(32, false, new PixelFormat(1, PixelFormat.Words, [100, 4000])),
+            }
+        );
+        using var child = Start(source, _config, TestTrials.Modes, out var taken);
+        Assert.Mentions(taken, "no layer fits: generator", "100", "4000", "8-bit");
+    }
+
+    [Fact]
     public void The_origin_depends_on_the_names_of_the_classes_but_not_on_the_trial()
     {
         _parent.Run(_config, workers: 1);

@@ -52,7 +52,10 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
             var sweep = await grains.GetGrain<ICoordinatorGrain>(address.Sweep).Get(withTrials: false)
                 ?? folder.FindSweep(address.Sweep)
                 ?? throw new RpcException(
-                    new Status(StatusCode.NotFound, $"there is no sweep {address.Sweep} in {options.Results}")
+                    new Status(
+                        StatusCode.NotFound,
+                        $"there is no sweep {address.Sweep} in the results; name one that divco list shows, such as a sweep that has started from it"
+                    )
                 );
             var trial = address.ChooseTrial(sweep);
             var path = address.Choose($"{trial}", folder.ListCheckpoints(trial), sweep.Spec.Metric).Path;

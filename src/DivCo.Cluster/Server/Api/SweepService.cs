@@ -49,7 +49,7 @@ internal sealed class SweepService(
             throw new RpcException(
                 new Grpc.Core.Status(
                     StatusCode.AlreadyExists,
-                    $"{reason}; choose another --id, and to continue from trained weights, set start_from"
+                    $"{reason}; choose another --id, and to continue from its weights, set start_from: {id}"
                 )
             );
         }
