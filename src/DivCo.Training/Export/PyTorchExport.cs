@@ -85,6 +85,21 @@ public static class PyTorchExport
         }
     }
 
+    /// <summary>Writes the range or the labels of a model's images, unless they are ordinary 8-bit images.</summary>
+    /// <returns>Names of the files written.</returns>
+    public static IReadOnlyList<string> WriteValues(CheckpointManifest manifest, string folder)
+    {
+        const string Name = "values.json";
+        if ((manifest.Format ?? manifest.InputFormat) is null)
+        {
+            return [];
+        }
+
+        var values = new { manifest.Format, manifest.InputFormat };
+        File.WriteAllText(Path.Combine(folder, Name), JsonSerializer.Serialize(values, _json) + "\n");
+        return [Name];
+    }
+
     /// <summary>
     /// Returns the number of classes. The generator's first layer has one input for each element of the latent and one for each class, so its shape
     /// shows the number. Null if the task has no classes.

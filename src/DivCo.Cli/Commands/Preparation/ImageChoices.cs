@@ -22,7 +22,8 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
     {
         crop ??= parts.All(part => part.HasOneSize) ? "none" : "center";
         var aspect = parts[^1].Aspect;
-        var size = crop == "random" ? Patch : new ImageSize(Side(1 / aspect), Side(aspect));
+        var patch = Math.Clamp(parts[^1].ShortestSide / Multiple * Multiple, Shorter, Patch);
+        var size = crop == "random" ? patch : new ImageSize(Side(1 / aspect), Side(aspect));
         List<string> model = [$"image_size: {size.Setting}"];
         List<(string, string)> dataset =
         [

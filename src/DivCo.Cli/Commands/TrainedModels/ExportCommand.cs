@@ -20,6 +20,7 @@ internal static class ExportCommand
             checkpoint.Manifest.ClassNames,
             areAttributes: checkpoint.Manifest.LabelVectors is not null
         );
+        files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
         terminal.WriteResult(
             new
             {

@@ -35,6 +35,9 @@ public sealed record ValueSurvey(
     /// <summary>Mean of width divided by height.</summary>
     public double Aspect { get; init; } = 1;
 
+    /// <summary>The shortest side of the images, in pixels.</summary>
+    public int ShortestSide { get; init; } = int.MaxValue;
+
     public bool HasOneSize { get; init; }
 
     /// <summary>True if a channel that would be read as transparency looks like data, such as infrared.</summary>
@@ -103,6 +106,7 @@ public sealed record ValueSurvey(
         {
             IsIndexed = images.Exists(image => image.IsIndexed),
             Aspect = images.Average(image => (double)image.Size.Width / image.Size.Height),
+            ShortestSide = images.Min(image => image.Size.Shorter),
             HasOneSize = images.TrueForAll(image => image.Size == images[0].Size),
         };
     }
