@@ -66,7 +66,7 @@ public sealed class ExportedLayersTests : NullGpuTest
                     "layer-response_norm.pt2 r1",
                     "layer-write_through_view.pt2 float32",
                 ],
-                files.SelectMany(FindRefusals).ToList()
+                files.SelectMany(FindRefusalsOnNewThread).ToList()
             );
             Assert.All(Log.Problems, problem => Assert.Equal("no_values", problem.Kind));
         }
@@ -75,6 +75,18 @@ public sealed class ExportedLayersTests : NullGpuTest
             folder.Delete(recursive: true);
         }
     }
+
+    /// <summary>A thread that has run without values never computes them again, so the next network needs another one.</summary>
+    private static List<string> FindRefusalsOnNewThread(FileInfo file) =>
+        Task
+            .Factory.StartNew(
+                () => FindRefusals(file).ToList(),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            )
+            .GetAwaiter()
+            .GetResult();
 
     /// <summary>Returns the settings with which a network is refused, and trains it with the others.</summary>
     private static IEnumerable<string> FindRefusals(FileInfo file)
