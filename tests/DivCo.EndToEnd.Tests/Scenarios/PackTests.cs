@@ -30,7 +30,7 @@ public sealed class PackTests
         using var late = new FileLease(ImageOf(scenario, 300));
         var first = scenario.Divco("validate", "sweep.yaml");
         await Deadline.Until("the first process to reach an image", () => late.IsWanted);
-        using var early = new FileLease(ImageOf(scenario, 0));
+        using var early = new FileLease(ImageOf(scenario, 1)); // validate always looks at the values of image 0
         var second = scenario.Divco("validate", "sweep.yaml");
         await first.Kill();
         late.Dispose();
