@@ -7,6 +7,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
+using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Commands;
 
@@ -30,7 +31,7 @@ internal static class AddCommand
     public static readonly Option<string?> From = new("--from")
     {
         Description =
-            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be any fields",
+            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be any fields but lists",
         HelpName = "index",
         Validators =
         {
@@ -82,6 +83,14 @@ internal static class AddCommand
                 throw new CommandException(
                     ExitCode.Usage,
                     $"'{given}' is not a parameter; expected path=value, such as tau=0.3"
+                );
+            }
+
+            if (given[sign + 1] == '[' && ParameterPath.Find(given[..sign])?.FieldType == FieldType.Message)
+            {
+                throw new CommandException(
+                    ExitCode.Usage,
+                    $"'{given}': a list can't differ between the trials of a sweep; set it in a new sweep file, with start_from: {request.Id}/{request.From}"
                 );
             }
 
