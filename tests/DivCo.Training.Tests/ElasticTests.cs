@@ -91,6 +91,7 @@ public sealed class ElasticTests
     [Theory]
     [InlineData(4, 1)]
     [InlineData(2, 2)]
+    [Trait("speed", "long")]
     public void Random_joins_and_leaves_end_with_the_hash_of_the_undisturbed_run(int data, int negatives) =>
         RunSchedules(
             _config with

@@ -83,6 +83,7 @@ public sealed class GpuFaultTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_trial_that_keeps_losing_its_GPU_fails_with_the_error_of_CUDA()
     {
         await using var scenario = CreateScenario();

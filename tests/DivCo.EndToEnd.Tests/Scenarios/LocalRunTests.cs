@@ -35,6 +35,7 @@ public sealed class LocalRunTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Killed_it_leaves_no_servers()
     {
         await using var scenario = new Scenario();

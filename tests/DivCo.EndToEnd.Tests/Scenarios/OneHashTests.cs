@@ -6,6 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed partial class OneHashTests
 {
     [Fact]
+    [Trait("speed", "long")]
     public async Task One_and_two_workers_give_one_hash_for_every_task()
     {
         await using var scenario = new Scenario();

@@ -165,6 +165,7 @@ public sealed class OwnNetworksTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task Validate_and_run_compare_them_with_the_trial_before_a_server_starts()
     {
         await using var scenario = new Scenario();

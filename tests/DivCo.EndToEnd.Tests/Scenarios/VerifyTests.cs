@@ -51,6 +51,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task An_interrupted_verify_leaves_no_server_and_no_file()
     {
         await using var scenario = new Scenario();
