@@ -35,7 +35,10 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
         using var buffers =
             network.Buffers.Length == 0 ? null : InitialWeights.Create(network.Buffers, 0, ComputeDevice.Cpu);
         using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, ComputeDevice.Cpu);
-        var latents = tensor(Enumerable.Range(0, 40).Select(i => MathF.Sin(i)).ToArray()).view(4, 10).requires_grad_();
+        var latents = tensor(Enumerable.Range(0, 40).Select(i => (float)i).ToArray())
+            .sin()
+            .view(4, 10)
+            .requires_grad_();
         var images = network.Call(parameters.Leaves, new CallBuffers(buffers, changes), latents, eye(4))[0];
         autograd.backward((images * images).sum());
 
