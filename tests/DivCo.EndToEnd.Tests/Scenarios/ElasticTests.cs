@@ -48,27 +48,6 @@ public sealed class ElasticTests
         await MustBeAsUndisturbed(scenario, await sweep.WaitForSuccess());
     }
 
-    /// <summary>
-    /// After a CUDA error such as an illegal memory access, every later GPU call in the
-    /// process would fail. So the process exits and is restarted, and the trial continues.
-    /// </summary>
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task A_GPU_that_its_process_has_lost_ends_the_process_and_not_the_trial()
-    {
-        await using var scenario = new Scenario();
-        await scenario.Server("north");
-        var south = await scenario.Server(
-            "south",
-            kill: "device=south/cpu0,update=60,phase=before_send,error=CUDA error: an illegal memory access was encountered"
-        );
-        var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "lost");
-        Assert.Equal(ServerExitCode.Restart, await south.Process.WaitForExit(Deadline.Training));
-        Assert.Mentions(south.Process.Errors.Text, "GPU", "south/cpu0");
-        await south.Start();
-        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
-    }
-
     /// <summary>A step has one update in the first task and six in the second, so code that confuses steps with updates fails.</summary>
     [Theory]
     [InlineData("paired", "edges-to-fashion", 24, 9, 19)]

@@ -100,6 +100,24 @@ public sealed class GpuFaultTests
         Assert.Equal(3, scenario.GpuLog.Events.Count(one => one.Kind == "injected"));
     }
 
+    /// <summary>After an illegal memory access, every later GPU call in the process would fail. So the server exits and is restarted.</summary>
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_GPU_that_its_process_has_lost_ends_the_process_and_not_the_trial()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 2, workers: 1));
+        string[] run = ["run", "sweep.yaml", "--devices", "cuda:1", "--output", "json"];
+        var undisturbed = Hashes.From(await scenario.Run([.. run, "--results", "elsewhere"]));
+
+        scenario.Environment["NULLGPU_FAIL"] = "launch:700:200";
+        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
+        var result = await scenario.Run(run);
+        Assert.Equal(undisturbed, Hashes.From(result));
+        Assert.Mentions(result.Errors, "75", "illegal memory access");
+        Assert.Single(scenario.GpuLog.Events, one => one.Kind == "injected");
+    }
+
     /// <summary>Returns a machine with four GPUs, of which somebody has filled the first. conda's libraries aren't on the library path.</summary>
     private static Scenario CreateScenario()
     {
