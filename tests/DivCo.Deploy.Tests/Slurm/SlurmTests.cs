@@ -53,7 +53,8 @@ public sealed partial class SlurmTests : IAsyncLifetime
         await _slurm.AsRoot("tc qdisc del dev north root");
         AssertSaved(ReadOutput());
 
-        // 3. The requeued job finishes.
+        // 3. The requeued job finishes. In jobs of one minute, a slow machine would spend most of its time on starting.
+        await _slurm.AsRoot($"scontrol update JobId={second} TimeLimit=UNLIMITED");
         Assert.DoesNotContain("Restarts=0", await WaitForJob(second, "JobState=COMPLETED"), StringComparison.Ordinal);
         var output = ReadOutput();
         TestContext.Current.TestOutputHelper!.WriteLine(output);
