@@ -1,69 +1,28 @@
-using System.Runtime.Versioning;
 using System.Text;
+using System.Text.RegularExpressions;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>
-/// TorchSharp's native library, adapted by the build to an older C++ runtime. The tests use a fake native library, a fake C++ runtime and a fake ldconfig.
-/// </summary>
-[SupportedOSPlatform("linux")]
-[Trait("speed", "long")]
-public sealed class TorchNativeTests : IDisposable
+/// <summary>The native libraries of the build. <c>tests/wheel/run rhel</c> also runs them with the libraries of RHEL 9.</summary>
+public sealed partial class TorchNativeTests
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
-
-    public TorchNativeTests()
+    [Theory]
+    [InlineData("libLibTorchSharp.so")]
+    [InlineData("libSkiaSharp.so")]
+    public void A_library_needs_no_symbol_versions_that_RHEL_9_lacks(string library)
     {
-        byte[] hash = [0x42, 0xf8, 0x97, 0x02];
-        File.WriteAllBytes(
-            PathOf("native.so"),
-            [.. Encoding.ASCII.GetBytes("\0GLIBCXX_3.4.32\0\0_ZSt21ios_base_library_initv\0"), .. hash]
-        );
+        Dictionary<string, Version> newest = new()
+        {
+            ["GLIBC"] = new(2, 34),
+            ["GLIBCXX"] = new(3, 4, 29),
+            ["CXXABI"] = new(1, 3, 13),
+        };
+        var needed = SymbolVersion()
+            .Matches(File.ReadAllText(Repository.PathOf($"artifacts/divco/{library}"), Encoding.Latin1));
+        Assert.NotEmpty(needed);
+        Assert.DoesNotContain(needed, one => Version.Parse(one.Groups[2].Value) > newest[one.Groups[1].Value]);
     }
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
-
-    [Fact]
-    public async Task A_runtime_that_only_the_dynamic_linker_knows_is_found()
-    {
-        File.WriteAllText(PathOf("libstdc++.so.6"), "GLIBCXX_3.4.30");
-        var (exitCode, output) = await Port(
-            $"""printf '\tlibstdc++.so.6 (libc6,x86-64) => {PathOf("libstdc++.so.6")}\n'"""
-        );
-        Assert.True(exitCode == 0, output);
-        Assert.DoesNotContain("3.4.32", File.ReadAllText(PathOf("ported.so")), StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task Without_a_runtime_the_build_says_what_to_install()
-    {
-        var (exitCode, output) = await Port("printf '\\tlibc.so.6 (libc6,x86-64) => /lib/libc.so.6\\n'");
-        Assert.NotEqual(0, exitCode);
-        Assert.Contains("apt-get install libstdc++6", output, StringComparison.Ordinal);
-    }
-
-    private async Task<(int ExitCode, string Output)> Port(string ldconfig)
-    {
-        File.WriteAllText(PathOf("ldconfig"), $"#!/bin/sh\n{ldconfig}\n");
-        File.SetUnixFileMode(
-            PathOf("ldconfig"),
-            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
-        );
-        File.WriteAllText(
-            PathOf("port.proj"),
-            $"""
-            <Project>
-              <Import Project="{Repository.PathOf("Directory.Build.targets")}" />
-              <Target Name="Port">
-                <PortTorchSharpNative Source="{PathOf("native.so")}" Destination="{PathOf(
-                "ported.so"
-            )}" Folders="{PathOf("nowhere")}" LdConfig="{PathOf("ldconfig")}" />
-              </Target>
-            </Project>
-            """
-        );
-        return await Msbuild.Run(PathOf("port.proj"), "-target:Port");
-    }
-
-    private string PathOf(string name) => Path.Combine(_folder, name);
+    [GeneratedRegex(@"(GLIBC|GLIBCXX|CXXABI)_([0-9.]+)\0")]
+    private static partial Regex SymbolVersion();
 }
