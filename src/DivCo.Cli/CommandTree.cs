@@ -40,6 +40,7 @@ internal static class CommandTree
                 Arguments.Id,
                 Arguments.Fresh,
                 Arguments.Inexact,
+                RunCommand.Extend,
                 Arguments.Port,
                 Arguments.AllowedHosts,
                 Arguments.ServerPath,
@@ -69,6 +70,7 @@ internal static class CommandTree
             new Command("watch", "Follow a sweep until it ends. Ctrl-C detaches; the sweep continues.")
             {
                 Arguments.Sweep,
+                Arguments.Results,
             }.WithAction(invoke, SweepCommands.WatchAsync),
             new Command(
                 "download",
@@ -89,10 +91,11 @@ internal static class CommandTree
                 Arguments.Team,
                 Arguments.Results,
             }.WithAction(invoke, SweepCommands.ListAsync),
-            new Command("stop", "Save a checkpoint and stop a sweep or a trial.") { Arguments.SweepOrTrial }.WithAction(
-                invoke,
-                SweepCommands.StopAsync
-            ),
+            new Command("stop", "Save a checkpoint and stop a sweep or a trial.")
+            {
+                Arguments.SweepOrTrial,
+                Arguments.Results,
+            }.WithAction(invoke, SweepCommands.StopAsync),
             new Command("resume", "Resume a stopped or failed sweep or trial from its last checkpoint.")
             {
                 Arguments.SweepOrTrial,
@@ -272,6 +275,10 @@ internal static class CommandTree
             {
                 RestoreCommand.DryRun,
             }.WithAction(invoke, RestoreCommand.RunAsync),
+            new Command("install-torch", "Install PyTorch 2.10 for divco alone. Your own PyTorch stays as it is.")
+            {
+                InstallTorchCommand.Installer,
+            }.WithAction(invoke, InstallTorchCommand.RunAsync),
             new Command("cache", "Show or clear the prepared images that this machine keeps.")
             {
                 CacheCommand.Clear,

@@ -81,7 +81,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         // CudaGraph relies on the layout of a C++ class, and on a destructor that doesn't throw. If either is wrong, the process ends.
         if (libtorch.IsUnverified)
         {
-            return $"they need libtorch 2.10, but this is {libtorch}; install PyTorch 2.10, and set {TorchInstallation.Variable} to its folder";
+            return $"they need libtorch 2.10, but this is {libtorch}; run 'divco install-torch'";
         }
 
         // Graphs need about as much memory again. If memory runs out, cuDNN may switch to kernels with other bits for good.

@@ -16,6 +16,11 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class RunCommand
 {
+    public static readonly Option<bool> Extend = new("--extend")
+    {
+        Description = "Apply a changed file, such as one with more trials, to the sweep that --id names",
+    };
+
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         SlurmJob.Current is { } job
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
@@ -111,7 +116,7 @@ internal static class RunCommand
         IReadOnlyList<Sweep> earlier;
         using (var connection = new ClusterConnection(servers.Addresses[0], Credentials.None))
         {
-            var exclusive = new ExclusiveSweep(connection, servers, id, terminal);
+            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend));
             await exclusive.StartAsync(
                 spec,
                 cancel,

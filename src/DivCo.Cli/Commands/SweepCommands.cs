@@ -99,19 +99,7 @@ internal static class SweepCommands
                     : $"{id} continues; 'divco watch {id}' follows it again, 'divco stop {id}' stops it"
             )
         );
-        var revisions = follower.FollowAsync(cancel);
-        Sweep? last = null;
-        if (terminal.Json)
-        {
-            await foreach (var sweep in revisions)
-            {
-                terminal.WriteJson(last = sweep);
-            }
-
-            return GetExitCode(last!);
-        }
-
-        last = await terminal.ShowAsync(revisions);
+        var last = await terminal.ShowAsync(follower.FollowAsync(cancel));
         terminal.WriteSweep(last!);
         return GetExitCode(last!);
     }

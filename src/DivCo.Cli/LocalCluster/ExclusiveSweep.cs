@@ -10,7 +10,14 @@ namespace DivCo.Cli.LocalCluster;
 /// Starts the sweep of a <c>divco run</c>, and stops all other sweeps. The results folder may contain unfinished sweeps of earlier runs, which the
 /// servers would continue on the same devices. The sweep itself may also exist already, for example if the user continues it.
 /// </summary>
-internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup servers, string id, Terminal terminal)
+/// <param name="extends">True if the sweep exists, and gets a new spec.</param>
+internal sealed class ExclusiveSweep(
+    ClusterConnection connection,
+    ServerGroup servers,
+    string id,
+    Terminal terminal,
+    bool extends = false
+)
 {
     private const int Attempts = 4;
 
@@ -69,7 +76,12 @@ internal sealed class ExclusiveSweep(ClusterConnection connection, ServerGroup s
             Id = id,
             Fresh = fresh,
         };
-        var sweep = await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel));
+        var sweep = extends
+            ? await connection.Sweeps.ExtendAsync(
+                new() { Id = id, Spec = request.Spec },
+                ClusterConnection.WithCheckDeadline(cancel)
+            )
+            : await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel));
         if (fresh && sweep.Status.State == State.Succeeded)
         {
             terminal.WriteInfo(

@@ -5,7 +5,7 @@ using Spectre.Console;
 
 namespace DivCo.Cli.Output;
 
-/// <summary>Live output for a running sweep: a refreshing table at a terminal, otherwise one line per event.</summary>
+/// <summary>Live output for a running sweep: a refreshing table at a terminal, otherwise one line per event. JSON has a line per revision.</summary>
 internal static class SweepProgress
 {
     /// <returns>The last revision of the sweep. Null if no revision arrived.</returns>
@@ -20,6 +20,12 @@ internal static class SweepProgress
                 foreach (var line in SweepEvents.Diff(last, sweep))
                 {
                     terminal.WriteInfo(line);
+                }
+
+                // The last revision is the command's result, which the caller writes.
+                if (terminal.Json && !sweep.HasEnded())
+                {
+                    terminal.Out.WriteLine(SweepJson.Message(sweep).ToJsonString());
                 }
 
                 Remember(sweep);

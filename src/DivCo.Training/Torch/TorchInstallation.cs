@@ -1,6 +1,5 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 
@@ -10,8 +9,8 @@ namespace DivCo.Training.Torch;
 public sealed class TorchUnusableException(string message) : Exception(message);
 
 /// <summary>
-/// The libtorch of this process. The search order is: the folder in DIVCO_LIBTORCH, the DivCo installation, an installed PyTorch. TorchSharp uses
-/// whichever libtorch is loaded first, so this class loads the selected one before TorchSharp is used.
+/// The libtorch of this process. The search order is: the folder in DIVCO_LIBTORCH, the DivCo installation, <see cref="PrivateFolder"/>, the
+/// PyTorch of python3. TorchSharp uses whichever libtorch is loaded first, so this class loads the selected one before TorchSharp is used.
 /// </summary>
 /// <param name="Folder">The folder with libtorch_cpu.so.</param>
 /// <param name="Version">The version as the distributor writes it, such as 2.10.0+cu128.</param>
@@ -23,7 +22,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     public const string Variable = "DIVCO_LIBTORCH";
 
     private const string Main = "libtorch_cpu.so";
-    private const string Advice = "pip install torch==2.10.0";
+    private const string Advice = "run 'divco install-torch', which installs PyTorch 2.10 only for divco";
     private const string FindTorchScript =
         "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
     private const int BindLater = 1,
@@ -58,6 +57,16 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <exception cref="TorchUnusableException">No suitable libtorch was found.</exception>
     public static TorchInstallation Current => _found.Value;
 
+    /// <summary>The link to the libtorch that <c>divco install-torch</c> has installed for this user.</summary>
+    public static string PrivateFolder =>
+        Path.Combine(
+            Environment.GetFolderPath(
+                Environment.SpecialFolder.LocalApplicationData,
+                Environment.SpecialFolderOption.DoNotVerify
+            ),
+            "divco/torch-2.10/installed"
+        );
+
     /// <summary>True if this version differs from the one that the build was made for, so it must be tested before use.</summary>
     public bool IsUnverified =>
         Number(Version) is var number && (number.Major, number.Minor) != (_builtFor.Major, _builtFor.Minor);
@@ -86,9 +95,10 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
         return File.Exists(Path.Combine(own, Main))
             ? Describe(own, isOwn: true)
             : Describe(
-                FindPyTorch()
+                FindLibraryFolder(PrivateFolder)
+                    ?? FindPyTorch()
                     ?? throw new TorchUnusableException(
-                        $"no libtorch was found; install PyTorch 2.10 ({Advice}), or set {Variable} to the folder that contains libtorch"
+                        $"no libtorch was found; {Advice}, or set {Variable} to the folder that contains libtorch"
                     ),
                 isOwn: false
             );
@@ -171,19 +181,6 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <exception cref="TorchUnusableException">This libtorch can't be used.</exception>
     internal void Load()
     {
-        if (!IsOwn && File.Exists(Path.Combine(AppContext.BaseDirectory, Main)))
-        {
-            throw new TorchUnusableException(
-                $"{AppContext.BaseDirectory} still contains {Main} from an earlier build, which would be loaded in addition to {this}; install into an empty folder"
-            );
-        }
-
-        CheckFunctions(LoadLibraries());
-    }
-
-    /// <summary>Loads the libraries, and returns the handle of libtorch_cpu.so.</summary>
-    private nint LoadLibraries()
-    {
         var main = nint.Zero;
         var compilers = Compilers().Select(compiler => compiler.Path).OfType<string>();
         var libraries = _libraries.Select(name => Path.Combine(Folder, name)).Where(File.Exists);
@@ -203,7 +200,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             }
         }
 
-        return main;
+        CheckFunctions(main);
     }
 
     /// <summary>
@@ -233,9 +230,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             return;
         }
 
-        throw new TorchUnusableException(
-            $"{this} doesn't work with this build, which needs 2.10 ({Advice}): {failure}"
-        );
+        throw new TorchUnusableException($"{this} doesn't work with this build: {failure}; {Advice}");
     }
 
     /// <summary>
@@ -305,9 +300,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             version == "unknown"
             || (number >= _builtFor && (number.Major, number.Minor).CompareTo((_newest.Major, _newest.Minor)) <= 0)
             ? found
-            : throw new TorchUnusableException(
-                $"can't use {found}: this build needs 2.10 ({Advice}); you can install it in a separate environment and set {Variable} to its folder"
-            );
+            : throw new TorchUnusableException($"can't use {found}: this build needs 2.10, 2.11 or 2.12; {Advice}");
     }
 
     /// <summary>
@@ -326,17 +319,13 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     {
         var version = VersionPattern().Match(text);
         var cuda = CudaPattern().Match(text);
-        var local = LocalCudaPattern().Match(version.Value);
         return (
             version.Success ? version.Value : "unknown",
-            cuda.Success ? System.Version.Parse(cuda.Groups["version"].Value)
-            : local.Success
-                ? new Version(
-                    int.Parse(local.Groups[1].Value, CultureInfo.InvariantCulture),
-                    int.Parse(local.Groups[2].Value, CultureInfo.InvariantCulture)
-                )
-            : null
+            ParseCuda(cuda.Success ? cuda : LocalCudaPattern().Match(version.Value))
         );
+
+        static Version? ParseCuda(Match found) =>
+            found.Success ? new($"{found.Groups["major"]}.{found.Groups["minor"]}") : null;
     }
 
     private static Version Number(string version) =>
@@ -350,37 +339,30 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <summary>Returns the library folder of the PyTorch that python3 would import. Null if there is none.</summary>
     private static string? FindPyTorch()
     {
-        foreach (var python in (string[])["python3", "/usr/bin/python3"])
+        try
         {
-            try
-            {
-                using var process = Process.Start(
-                    new ProcessStartInfo(python, ["-c", FindTorchScript])
-                    {
-                        RedirectStandardOutput = true,
-                        RedirectStandardError = true,
-                    }
-                )!;
-                var answer = process.StandardOutput.ReadToEndAsync();
-                if (!process.WaitForExit(_pythonTimeout))
+            using var process = Process.Start(
+                new ProcessStartInfo("python3", ["-c", FindTorchScript])
                 {
-                    process.Kill(entireProcessTree: true);
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
                 }
-                else if (
-                    answer.GetAwaiter().GetResult().Trim() is { Length: > 0 } package
-                    && FindLibraryFolder(package) is { } folder
-                )
-                {
-                    return folder;
-                }
-            }
-            catch (Win32Exception)
+            )!;
+            var answer = process.StandardOutput.ReadToEndAsync();
+            if (!process.WaitForExit(_pythonTimeout))
             {
-                // This Python isn't installed.
+                process.Kill(entireProcessTree: true);
+                return null;
             }
-        }
 
-        return null;
+            return answer.GetAwaiter().GetResult().Trim() is { Length: > 0 } package
+                ? FindLibraryFolder(package)
+                : null;
+        }
+        catch (Win32Exception)
+        {
+            return null; // Python isn't installed
+        }
     }
 
     private static string FirstLine(string text) =>
@@ -393,12 +375,12 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     private static partial Regex VersionPattern();
 
     [GeneratedRegex(
-        @"^cuda\b[^=\n]*=\s*'(?<version>[0-9]+\.[0-9]+)'|-cuda-(?<version>[0-9]+\.[0-9]+)-",
+        @"^cuda\b[^=\n]*=\s*'(?<major>[0-9]+)\.(?<minor>[0-9]+)'|-cuda-(?<major>[0-9]+)\.(?<minor>[0-9]+)-",
         RegexOptions.Multiline
     )]
     private static partial Regex CudaPattern();
 
-    [GeneratedRegex(@"\+cu(?:da)?([0-9]{2})([0-9])(?![0-9])")]
+    [GeneratedRegex(@"\+cu(?:da)?(?<major>[0-9]{2})(?<minor>[0-9])(?![0-9])")]
     private static partial Regex LocalCudaPattern();
 
     [GeneratedRegex(@"\Alib(?<name>[A-Za-z][A-Za-z-]*?)(-[0-9a-f]{8})?\.so(\.(?<major>[0-9]+)[0-9.]*)?\z")]

@@ -92,7 +92,7 @@ public sealed class TorchInstallationTests : IDisposable
 
     [Theory]
     [InlineData("2.14.1+debian", "libtorch 2.14.1+debian in ")]
-    [InlineData("2.13.0", "pip install torch==2.10.0")]
+    [InlineData("2.13.0", "divco install-torch")]
     [InlineData("2.9.1", "needs 2.10")]
     public void A_version_that_cannot_work_is_refused_by_name(string version, string words)
     {

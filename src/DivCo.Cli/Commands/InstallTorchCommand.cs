@@ -1,0 +1,67 @@
+using System.CommandLine;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Commands;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco install-torch</c>: installs PyTorch 2.10 into a folder that only divco uses.</summary>
+internal static class InstallTorchCommand
+{
+    private const string Pip = "pip";
+
+    public static readonly Option<string> Installer = new("--with")
+    {
+        Description = "pip, or the name or path of conda, mamba or micromamba",
+        HelpName = "installer",
+        DefaultValueFactory = _ =>
+            Environment.GetEnvironmentVariable("MAMBA_EXE") ?? Environment.GetEnvironmentVariable("CONDA_EXE") ?? Pip,
+    };
+
+    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var (link, installer) = (TorchInstallation.PrivateFolder, arguments.GetValue(Installer)!);
+        var parent = Path.GetDirectoryName(link)!;
+        if (Path.Exists(link))
+        {
+            terminal.WriteInfo($"PyTorch is already installed; to install it again, first delete {parent}");
+        }
+        else
+        {
+            var folder = Path.Combine(parent, installer == Pip ? Pip : "conda");
+            string[] command =
+                installer == Pip
+                    ? ["python3", "-m", Pip, "install", "--upgrade", "--target", folder, "torch==2.10.0"]
+                    :
+                    [
+                        installer,
+                        "create",
+                        "-y",
+                        "-p",
+                        folder,
+                        "--override-channels",
+                        "-c",
+                        "conda-forge",
+                        "libtorch=2.10=*_mkl_*",
+                    ];
+            terminal.WriteInfo(string.Join(' ', command));
+            if (await ForegroundProcess.RunAsync(command[0], command[1..], cancel) != ExitCode.Ok)
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{installer} failed; try again, or name another installer with --with"
+                );
+            }
+
+            // The link comes last, so that divco never uses half of an installation.
+            Directory.CreateSymbolicLink(link, Path.GetFileName(folder));
+        }
+
+        return await ForegroundProcess.RunAsync(
+            ChildProcess.Program,
+            ["devices", "--here", "-o", terminal.Json ? "json" : "text"],
+            cancel
+        );
+    }
+}
