@@ -23,6 +23,6 @@ public sealed partial class TorchNativeTests
         Assert.DoesNotContain(needed, one => Version.Parse(one.Groups[2].Value) > newest[one.Groups[1].Value]);
     }
 
-    [GeneratedRegex(@"(GLIBC|GLIBCXX|CXXABI)_([0-9.]+)\0")]
+    [GeneratedRegex(@"\0(GLIBC|GLIBCXX|CXXABI)_([0-9.]+)(?=\0)")]
     private static partial Regex SymbolVersion();
 }
