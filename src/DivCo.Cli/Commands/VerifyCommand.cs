@@ -5,7 +5,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
@@ -15,9 +14,6 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class VerifyCommand
 {
-    /// <summary>Maximum number of devices whose kernels are tested at the same time. With more, the tests would only slow each other down.</summary>
-    private const int MaxProbed = 8;
-
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         // 1. Check the sweep and the options before starting a process.
@@ -56,7 +52,6 @@ internal static class VerifyCommand
             terminal,
             cancel
         );
-        var complete = SweepDefaults.Apply(spec);
         var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps);
         using var folder = new VerificationFolder(
             arguments.GetValue(VerifyArguments.Results),
@@ -81,19 +76,10 @@ internal static class VerifyCommand
             terminal.WriteInfo($"  weights_sha256 {results[^1].WeightsSha256}");
         }
 
-        // 3. Test whether the kernels always compute the same bits. Do this last, because this process then keeps memory of the GPU.
-        terminal.WriteInfo(
-            $"testing whether the kernels of {complete.Trial.Task} always compute the same bits, with the image and layer sizes of {spec.Name}"
-        );
-        var probe = await DeviceProbe.RunAsync(
-            complete.Trial,
-            machine.Take(Math.Clamp(counts.Max(), 2, MaxProbed)),
-            cancel
-        );
-
-        // 4. Compare the runs.
+        // 3. Compare the runs. Open the device last, because this process then keeps memory of the GPU.
+        var device = await LocalMachine.OpenDeviceAsync(machine, terminal, cancel);
         var differing = RunComparison.FindDifferences(results);
-        terminal.WriteReport(probe, results, differing);
+        terminal.WriteReport(device.HardwareClass, results, differing);
         if (folder.Kept)
         {
             terminal.WriteInfo($"checkpoints and logs in {Display.FormatPath(folder.Path)}");

@@ -11,14 +11,14 @@ internal static class VerifyReport
 
     public static void WriteReport(
         this Terminal terminal,
-        DeviceProbe probe,
+        string hardwareClass,
         IReadOnlyList<VerifiedRun> runs,
         IReadOnlyList<VerifiedRun> differing
     )
     {
         if (terminal.Json)
         {
-            terminal.WriteJson(ToJson(probe, runs, differing));
+            terminal.WriteJson(ToJson(hardwareClass, runs, differing));
             return;
         }
 
@@ -37,8 +37,7 @@ internal static class VerifyReport
                     ]
             )
         );
-        terminal.Out.WriteLine($"hardware class: {probe.HardwareClass}");
-        terminal.Out.WriteLine(DescribeKernels(probe));
+        terminal.Out.WriteLine($"hardware class: {hardwareClass}");
         terminal.Out.WriteLine(
             differing.Count == 0
                 ? $"identical: all {runs.Count} runs have the same result after step {runs[0].Step}: weights_sha256 {runs[0].WeightsSha256}, state_sha256 {runs[0].StateSha256}"
@@ -47,14 +46,14 @@ internal static class VerifyReport
     }
 
     private static JsonObject ToJson(
-        DeviceProbe probe,
+        string hardwareClass,
         IReadOnlyList<VerifiedRun> runs,
         IReadOnlyList<VerifiedRun> differing
     ) =>
         new()
         {
             ["identical"] = differing.Count == 0,
-            ["differing"] = ToJsonArray(differing.Select(run => run.Run.Name)),
+            ["differing"] = new JsonArray([.. differing.Select(run => JsonValue.Create(run.Run.Name))]),
             ["runs"] = new JsonArray([
                 .. runs.Select(run => new JsonObject
                 {
@@ -69,22 +68,8 @@ internal static class VerifyReport
                     ["seconds"] = run.Seconds,
                 }),
             ]),
-            ["hardware_class"] = probe.HardwareClass,
-            ["kernels"] = new JsonObject
-            {
-                ["probed"] = probe.Kernels,
-                ["non_deterministic"] = ToJsonArray(probe.NonDeterministic),
-                ["alignment_dependent"] = ToJsonArray(probe.AlignmentDependent),
-            },
+            ["hardware_class"] = hardwareClass,
         };
 
-    private static string DescribeKernels(DeviceProbe probe) =>
-        probe.NonDeterministic.Count == 0
-            ? $"kernels: all {probe.Kernels} are deterministic, alone and in parallel"
-            : $"kernels that are not deterministic here: {string.Join("; ", probe.NonDeterministic)}";
-
     private static string ShortenHash(string hash) => hash[..Math.Min(ShortHash, hash.Length)];
-
-    private static JsonArray ToJsonArray(IEnumerable<string> texts) =>
-        new([.. texts.Select(text => JsonValue.Create(text))]);
 }

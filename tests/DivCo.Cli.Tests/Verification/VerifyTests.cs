@@ -2,9 +2,7 @@ using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Cli.Tests.Spec;
-using DivCo.Cli.Verification;
 using DivCo.Protocol.V1;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests.Verification;
 
@@ -13,13 +11,6 @@ namespace DivCo.Cli.Tests.Verification;
 [Trait("speed", "slow")]
 public sealed class VerifyTests : IAsyncLifetime
 {
-    /// <summary>A sweep with small layers, because the kernels are really tested.</summary>
-    private static string Small =>
-        SweepFileTests
-            .Valid.Replace("{width: 32}", "{width: 4, feature_dim: 4}", StringComparison.Ordinal)
-            .Replace("batch_size: 64", "batch_size: 8", StringComparison.Ordinal)
-            .Replace("fashion-mnist", "modes", StringComparison.Ordinal);
-
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
     private CannedCluster _cluster = null!;
 
@@ -31,7 +22,7 @@ public sealed class VerifyTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), Small);
+        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
         _cluster = await CannedCluster.StartAsync();
         _cluster.Listed = [];
         _cluster.Next = Train;
@@ -63,7 +54,6 @@ public sealed class VerifyTests : IAsyncLifetime
         var json = JsonDocument.Parse(call.LastLine).RootElement;
         Assert.True(json.GetProperty("identical").GetBoolean());
         Assert.StartsWith("cpu ", json.GetProperty("hardware_class").GetString());
-        Assert.Empty(json.GetProperty("kernels").GetProperty("non_deterministic").EnumerateArray());
         var runs = json.GetProperty("runs").EnumerateArray().ToList();
         Assert.Equal(["1", "2", "2-killed", "1-to-2"], runs.Select(run => run.GetProperty("name").GetString()));
         Assert.Equal([1, 2, 2, 2], runs.Select(run => run.GetProperty("workers").GetInt32()));
@@ -114,21 +104,6 @@ public sealed class VerifyTests : IAsyncLifetime
         Assert.Equal(1, call.Code);
         Assert.Mentions(call.Out, "NOT identical", "2 workers", "2 processes", "killed", "update 4");
         NothingIsLeft();
-    }
-
-    [Fact]
-    public void Kernels_that_are_not_deterministic_are_named()
-    {
-        KernelFinding[] kernels =
-        [
-            new("sum", []),
-            new("exp", [ProbeCondition.Misaligned]),
-            new("scatter 9", [ProbeCondition.Repeated, ProbeCondition.Concurrent]),
-        ];
-        var probe = DeviceProbe.Of(new ProbeResult("gpu test", 2, 2, kernels));
-
-        Assert.Equal(["scatter 9 (repeated, concurrent)"], probe.NonDeterministic);
-        Assert.Equal(["exp"], probe.AlignmentDependent);
     }
 
     [Fact]

@@ -11,7 +11,6 @@ public sealed class GpuScriptTests
     [InlineData("ready")]
     [InlineData("graphs")]
     [InlineData("hashes")]
-    [InlineData("kernels")]
     [InlineData("together")]
     [InlineData("picture")]
     public async Task A_part_passes_with_the_smallest_sizes(string part)

@@ -27,7 +27,6 @@ public sealed class VerifyTests
         proof.MustSucceed();
         Assert.True(proof.Json.GetProperty("identical").GetBoolean());
         Assert.StartsWith("cpu ", proof.Json.GetProperty("hardware_class").GetString(), StringComparison.Ordinal);
-        Assert.Empty(proof.Json.GetProperty("kernels").GetProperty("non_deterministic").EnumerateArray());
         var runs = proof.Json.GetProperty("runs").EnumerateArray().ToList();
         Assert.Equal(["1", "2", "3", "3-killed", "1-to-3"], runs.Select(run => run.GetProperty("name").GetString()));
         Assert.All(runs, run => Assert.Equal(6, run.GetProperty("step").GetInt32()));
