@@ -65,11 +65,11 @@ public sealed partial class Communicator : IDisposable
     /// <typeparam name="T">float or double.</typeparam>
     /// <param name="operation">Identifies the collective. Must be greater than in the previous call.</param>
     /// <param name="own">
-    /// The shards of this rank. Their range must be that of <see cref="ShardRanges.For"/>,
-    /// but single shards may contribute nothing. The call doesn't change them.
+    /// The sums of this rank's shards, in order, by node of the tree, as far as the tree allows to add them. Null for a node whose shards contribute
+    /// nothing. The call doesn't change them. After an exception, peers of this process may still read them.
     /// </param>
     /// <param name="totalShards">Number of shards of all ranks together. Must be the same on all ranks.</param>
-    /// <param name="result">Receives the sum. Must have <c>own.Length</c> elements. Undefined after an exception.</param>
+    /// <param name="result">Receives the sum. Must be as long as the sums in <paramref name="own"/>. Undefined after an exception.</param>
     /// <param name="ranks">
     /// The only ranks that make this call, each with the range of its <paramref name="own"/>. Together they must have all shards. Null for all ranks.
     /// </param>
@@ -79,7 +79,7 @@ public sealed partial class Communicator : IDisposable
     /// <exception cref="ArgumentException">The shards, the length or the operation are invalid.</exception>
     public void AllReduce<T>(
         Operation operation,
-        ShardStack<T> own,
+        IReadOnlyList<(TreeNode Node, T[]? Sum)> own,
         int totalShards,
         Span<T> result,
         IReadOnlyList<(int Rank, ShardRange Shards)>? ranks = null
@@ -87,19 +87,22 @@ public sealed partial class Communicator : IDisposable
         where T : unmanaged, INumber<T>
     {
         ranks ??= [.. Enumerable.Range(0, Size).Select(rank => (rank, ShardRanges.For(totalShards, Size, rank)))];
-        CheckShards(own, totalShards, ranks.Single(each => each.Rank == Rank).Shards);
-        if (result.Length != own.Length)
+        var (shards, length) = (ranks.Single(each => each.Rank == Rank).Shards, result.Length);
+        if (
+            !own.Select(each => each.Node).SequenceEqual(ReductionTree.Decompose(shards))
+            || own.Any(each => each.Sum is not null && each.Sum.Length != length)
+        )
         {
             throw new ArgumentException(
-                $"result: expected {own.Length} elements, as in the shards, found {result.Length}.",
-                nameof(result)
+                $"own: expected {shards} with {length} elements for rank {Rank} of {Size}.",
+                nameof(own)
             );
         }
 
         Begin(Collective.AllReduce, operation);
         try
         {
-            new AllReduce<T>(_channel, operation, totalShards, own.Length, ranks).Run(own.AllNodes, result);
+            new AllReduce<T>(_channel, operation, totalShards, length, ranks).Run(own, result);
             End(Collective.AllReduce);
         }
         catch (Exception exception)
@@ -201,18 +204,6 @@ public sealed partial class Communicator : IDisposable
         {
             Fail(exception);
             throw;
-        }
-    }
-
-    private void CheckShards<T>(ShardStack<T> own, int totalShards, ShardRange range)
-        where T : unmanaged, INumber<T>
-    {
-        if (own.Range.Count != range.Count || (range.Count > 0 && own.Range != range))
-        {
-            throw new ArgumentException(
-                $"own: expected {range} of {totalShards} for rank {Rank} of {Size}, found {own.Range}.",
-                nameof(own)
-            );
         }
     }
 

@@ -38,12 +38,7 @@ public sealed class VocabularyTests
     [Fact]
     public void The_server_does_not_add_up_gradients_itself()
     {
-        string[] reduction =
-        [
-            "DivCo.Collectives.Shards.ShardStack`1",
-            "DivCo.Collectives.Shards.TreeNode",
-            "DivCo.Collectives.Shards.ReductionTree`1",
-        ];
+        string[] reduction = ["DivCo.Collectives.Shards.TreeNode", "DivCo.Collectives.Shards.ReductionTree`1"];
         var users = TypesOf("DivCo.Cluster")
             .Where(type => type.Dependencies.Any(d => reduction.Contains(d.Target.FullName)));
         Assert.Empty(users.Select(type => type.FullName));

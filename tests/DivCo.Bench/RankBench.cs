@@ -96,21 +96,22 @@ internal sealed class RankBench : IDisposable
     {
         private readonly float[] _leaf = BenchLeaves.Create(communicator.Rank, length);
         private readonly float[] _result = GC.AllocateUninitializedArray<float>(length, pinned: true);
-        private readonly ShardStack<float> _stack = new(length);
-        private readonly ShardStack<double> _meeting = new(1);
+        private readonly float[] _own = new float[length];
         private readonly double[] _met = new double[1];
 
         public Communicator Communicator => communicator;
 
         public double AllReduce(BenchLeaves leaves, int operation)
         {
-            _stack.Clear();
-            var buffer = _stack.Rent();
-            BenchLeaves.CopyRotated(_leaf, operation, buffer);
-            _stack.Push(communicator.Rank, buffer);
+            BenchLeaves.CopyRotated(_leaf, operation, _own);
             WaitForAll(operation);
             var began = Stopwatch.GetTimestamp();
-            communicator.AllReduce<float>(new Operation(operation, 1), _stack, communicator.Size, _result);
+            communicator.AllReduce<float>(
+                new Operation(operation, 1),
+                [(TreeNode.Leaf(communicator.Rank), _own)],
+                communicator.Size,
+                _result
+            );
             var seconds = Stopwatch.GetElapsedTime(began).TotalSeconds;
             return leaves.IsSum(_result, operation)
                 ? seconds
@@ -119,14 +120,13 @@ internal sealed class RankBench : IDisposable
                 );
         }
 
-        private void WaitForAll(int operation)
-        {
-            _meeting.Clear();
-            var one = _meeting.Rent();
-            one[0] = 1;
-            _meeting.Push(communicator.Rank, one);
-            communicator.AllReduce<double>(new Operation(operation, 0), _meeting, communicator.Size, _met);
-        }
+        private void WaitForAll(int operation) =>
+            communicator.AllReduce<double>(
+                new Operation(operation, 0),
+                [(TreeNode.Leaf(communicator.Rank), [1.0])],
+                communicator.Size,
+                _met
+            );
     }
 }
 

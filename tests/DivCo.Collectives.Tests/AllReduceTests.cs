@@ -97,10 +97,9 @@ public sealed class AllReduceTests
     {
         var results = Ranks.RunLocally(2, communicator =>
         {
-            var stack = new ShardStack<double>(1);
-            stack.Push(communicator.Rank, [communicator.Rank == 0 ? 1e17 : 3.0]);
+            double[] own = [communicator.Rank == 0 ? 1e17 : 3.0];
             var sum = new double[1];
-            communicator.AllReduce(new Operation(0, 0), stack, 2, sum);
+            communicator.AllReduce<double>(new Operation(0, 0), [(TreeNode.Leaf(communicator.Rank), own)], 2, sum);
             return sum[0];
         });
         Assert.All(results, r => Assert.Equal(1e17 + 3.0, r));
@@ -145,17 +144,14 @@ public sealed class AllReduceTests
             ExchangeTimeouts.Default,
             CancellationToken.None
         );
-        var stack = new ShardStack<float>(1);
-        stack.PushAbsent(0);
-        Assert.Contains(
-            "expected shards 1 to 1",
-            Assert.Throws<ArgumentException>(() => communicator.AllReduce(default, stack, 2, new float[1])).Message
-        );
-        stack.Clear();
-        stack.PushAbsent(1);
-        Assert.Contains(
-            "result: expected 1 elements",
-            Assert.Throws<ArgumentException>(() => communicator.AllReduce(default, stack, 2, new float[2])).Message
-        );
+        Assert.Mentions(Refuse(shard: 0, length: 2), "shards 1 to 1");
+        Assert.Mentions(Refuse(shard: 1, length: 1), "2 elements");
+
+        string Refuse(int shard, int length) =>
+            Assert
+                .Throws<ArgumentException>(() =>
+                    communicator.AllReduce<float>(default, [(TreeNode.Leaf(shard), new float[length])], 2, new float[2])
+                )
+                .Message;
     }
 }

@@ -143,14 +143,11 @@ public sealed class MalformedMessageTests
         await SendAsync(call, Contribution(quorum, shard: 4));
         await SendAsync(call, Contribution(quorum, shard: 3));
 
-        var stack = new ShardStack<float>(Length);
-        stack.Push(0, [1, 2, 3, 4]);
-        stack.Push(1, [1, 1, 1, 1]);
-        stack.PushAbsent(2);
+        (TreeNode, float[]?)[] own = [(new(0, 2), [2, 3, 4, 5]), (TreeNode.Leaf(2), null)];
         var sum = new float[Length];
         await GrpcExchangeTests.OnThread(() =>
         {
-            communicator.AllReduce(new Operation(0, 0), stack, Shards, sum);
+            communicator.AllReduce<float>(new Operation(0, 0), own, Shards, sum);
             return true;
         });
         Assert.Equal([22f, 23f, 24f, 25f], sum);

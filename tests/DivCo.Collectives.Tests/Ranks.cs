@@ -84,24 +84,15 @@ internal static class Ranks
     /// <summary>Runs one all-reduce, to which this rank contributes the buffers of its own shards. The buffers of absent shards are null.</summary>
     public static float[] AllReduce(this Communicator communicator, Operation operation, float[]?[] leaves, int length)
     {
-        var stack = new ShardStack<float>(length);
+        var tree = new ReductionTree<float[]>((left, right) => [.. left.Zip(right, (one, other) => one + other)]);
         var range = ShardRanges.For(leaves.Length, communicator.Size, communicator.Rank);
         for (var shard = range.Start; shard < range.End; shard++)
         {
-            if (leaves[shard] is { } leaf)
-            {
-                var buffer = stack.Rent();
-                leaf.CopyTo(buffer, 0);
-                stack.Push(shard, buffer);
-            }
-            else
-            {
-                stack.PushAbsent(shard);
-            }
+            tree.Put(TreeNode.Leaf(shard), leaves[shard]);
         }
 
         var result = new float[length];
-        communicator.AllReduce(operation, stack, leaves.Length, result);
+        communicator.AllReduce(operation, tree.Nodes, leaves.Length, result);
         return result;
     }
 }

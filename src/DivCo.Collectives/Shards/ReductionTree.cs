@@ -90,8 +90,6 @@ public sealed class ReductionTree<TSum>(Func<TSum, TSum, TSum> add)
             );
     }
 
-    public void Clear() => _nodes.Clear();
-
     private bool TryTake(TreeNode node, out TSum? sum)
     {
         for (var i = _nodes.Count - 1; i >= 0; i--)
@@ -120,14 +118,6 @@ public readonly record struct TreeNode(int Start, int Size)
 
     /// <summary>Returns the root of the tree. The tree has as many leaves as there are shards, rounded up to a power of two.</summary>
     public static TreeNode Root(int shards) => new(0, (int)BitOperations.RoundUpToPowerOf2((uint)shards));
-
-    /// <summary>True if a node can have these numbers. Numbers from a peer might be invalid.</summary>
-    public bool IsValid =>
-        Start >= 0
-        && Size > 0
-        && BitOperations.IsPow2(Size)
-        && (Start & (Size - 1)) == 0
-        && Start <= int.MaxValue - Size;
 
     public bool IsLeft => (Start & Size) == 0;
 

@@ -12,8 +12,6 @@ public readonly record struct ShardGrid(int Data, int Negatives)
     /// <summary>Number of all shards: V * K.</summary>
     public int Count => checked(Data * Negatives);
 
-    public int ShardOf(int slice, int negative) => (slice * Negatives) + negative;
-
     public int SliceOf(int shard) => shard / Negatives;
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
@@ -44,7 +45,7 @@ internal sealed class RankExchange : IDisposable
     private readonly int[][] _groups;
     private readonly int[] _group;
     private readonly GpuCopies? _copies;
-    private readonly Dictionary<(Type Element, int Length), object> _stacks = [];
+    private readonly Dictionary<(Type Element, int Length, int Number), Array> _buffers = [];
     private readonly Dictionary<Type, Tensor> _pinned = [];
 
     public RankExchange(Communicator communicator, ShardGrid grid, ComputeDevice device)
@@ -196,13 +197,15 @@ internal sealed class RankExchange : IDisposable
         for (var bucket = 0; (long)bucket * BucketLength < length; bucket++)
         {
             var start = (long)bucket * BucketLength;
-            var stack = EmptyStack<T>((int)Math.Min(BucketLength, length - start));
+            var count = (int)Math.Min(BucketLength, length - start);
+            List<(TreeNode, T[]?)> copies = [];
+            var used = 0;
             foreach (var (node, sum) in sums)
             {
-                // Peers of this process read the stack's memory directly, even after this rank has failed. So it can't be that of a tensor.
-                var copy = sum is null ? null : stack.Rent();
+                // Peers of this process read this memory directly, even after this rank has failed. So it can't be that of a tensor.
+                var copy = sum is null ? null : GetBuffer<T>(count, used++);
                 (sum is null ? [] : Values(sum)).CopyTo(copy);
-                stack.Push(node, copy);
+                copies.Add((node, copy));
             }
 
             _communicator.AllReduce(
@@ -210,13 +213,13 @@ internal sealed class RankExchange : IDisposable
                 {
                     Bucket = first.Bucket + bucket,
                 },
-                stack,
+                copies,
                 _grid.Count,
                 Values(total),
                 ranks
             );
 
-            Span<T> Values(Tensor host) => LibTorch.Elements<T>(host.narrow(0, start, stack.Length));
+            Span<T> Values(Tensor host) => LibTorch.Elements<T>(host.narrow(0, start, count));
         }
 
         if (_device.Gpu is not null)
@@ -254,14 +257,11 @@ internal sealed class RankExchange : IDisposable
         return (copies, pinned.narrow(0, 0, length));
     }
 
-    private ShardStack<T> EmptyStack<T>(int length)
-        where T : unmanaged, INumber<T>
-    {
-        var stack = _stacks.GetValueOrDefault((typeof(T), length)) as ShardStack<T> ?? new ShardStack<T>(length);
-        _stacks[(typeof(T), length)] = stack;
-        stack.Clear();
-        return stack;
-    }
+    /// <summary>Returns one of the arrays of this length, which every update reuses.</summary>
+    private T[] GetBuffer<T>(int length, int number) =>
+        (T[])(
+            CollectionsMarshal.GetValueRefOrAddDefault(_buffers, (typeof(T), length, number), out _) ??= new T[length]
+        );
 
     private void GatherInGroup(Operation operation, Dictionary<int, Tensor> own, Dictionary<int, Tensor> others)
     {

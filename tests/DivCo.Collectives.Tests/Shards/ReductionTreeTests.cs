@@ -13,7 +13,7 @@ public sealed class ReductionTreeTests
             for (var end = start; end <= 64; end++)
             {
                 var nodes = ReductionTree.Decompose(start, end);
-                Assert.All(nodes, node => Assert.True(node.IsValid));
+                Assert.All(nodes, node => Assert.True(int.IsPow2(node.Size) && node.Start % node.Size == 0));
                 Assert.Equal(
                     Enumerable.Range(start, end - start),
                     nodes.SelectMany(n => Enumerable.Range(n.Start, n.Size))
