@@ -1,7 +1,9 @@
 using System.Numerics;
 using System.Numerics.Tensors;
+using System.Runtime.CompilerServices;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
+using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives;
 
@@ -26,7 +28,7 @@ internal sealed class AllReduce<T>(
     /// </summary>
     private const int Window = 64;
 
-    private readonly ChunkLayout _layout = new(length, Element.SizeOf<T>(), ranks.Count);
+    private readonly ChunkLayout _layout = new(length, Unsafe.SizeOf<T>(), ranks.Count);
     private readonly TreeNode _root = TreeNode.Root(totalShards);
     private readonly TreeNode[] _padding = ReductionTree.Padding(totalShards);
     private readonly Dictionary<int, TreeNode[]> _nodesOfRanks = ranks.ToDictionary(
@@ -94,10 +96,7 @@ internal sealed class AllReduce<T>(
                 }
                 else
                 {
-                    channel.Send(
-                        owner,
-                        channel.CreateMessage(MessageKind.Contribution, chunk, node, Element.TypeOf<T>(), part)
-                    );
+                    channel.Send(owner, channel.CreateMessage(MessageKind.Contribution, chunk, node, part));
                 }
             }
 
@@ -185,8 +184,7 @@ internal sealed class AllReduce<T>(
             return sum;
         }
 
-        var own = Payload.Rent(sum.Length);
-        sum.Bytes.CopyTo(own.Bytes);
+        var own = Payload.CopyOf(sum.Bytes);
         ThrowIfRevoked(sum);
         sum.Release();
         return own;
@@ -217,7 +215,7 @@ internal sealed class AllReduce<T>(
         }
 
         sum?.AddReferences(ranks.Count - 1);
-        var message = channel.CreateMessage(MessageKind.Result, chunk, _root, Element.TypeOf<T>(), sum);
+        var message = channel.CreateMessage(MessageKind.Result, chunk, _root, sum);
         foreach (var (rank, _) in ranks)
         {
             if (rank != channel.Rank)
@@ -242,7 +240,7 @@ internal sealed class AllReduce<T>(
         sum.Release();
     }
 
-    /// <summary>Validates a message: kind, chunk, node, element type and length must be what this rank expects from the peer.</summary>
+    /// <summary>Validates a message: kind, chunk, node and length must be what this rank expects from the peer.</summary>
     private void Check(int from, PeerMessage message)
     {
         var chunkExists = message.Chunk >= 0 && message.Chunk < _layout.Count;
@@ -262,13 +260,10 @@ internal sealed class AllReduce<T>(
             );
         }
 
-        var bytes = _layout.LengthOf(message.Chunk) * Element.SizeOf<T>();
-        if (message.Element != Element.TypeOf<T>() || (message.Payload is { } payload && payload.Length != bytes))
+        var bytes = _layout.LengthOf(message.Chunk) * Unsafe.SizeOf<T>();
+        if (message.Payload is { } payload && payload.Length != bytes)
         {
-            throw channel.FailPeer(
-                from,
-                $"it sent {message.Payload?.Length ?? 0} bytes of {message.Element} for chunk {message.Chunk}, expected {bytes} of {Element.TypeOf<T>()}"
-            );
+            throw channel.FailPeer(from, $"it sent {payload.Length} bytes for chunk {message.Chunk}, expected {bytes}");
         }
     }
 }

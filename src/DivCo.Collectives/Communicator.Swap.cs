@@ -1,5 +1,6 @@
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
+using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives;
 
@@ -28,18 +29,13 @@ public sealed partial class Communicator
                 foreach (var peer in peers)
                 {
                     _channel.Expect(peer, 1);
-                    _channel.Send(
-                        peer,
-                        new PeerMessage
-                        {
-                            Kind = MessageKind.Object,
-                            Epoch = Quorum.Epoch,
-                            QuorumHash = Quorum.Hash,
-                            Operation = operation,
-                            Node = TreeNode.Leaf(Rank),
-                            Object = give(peer),
-                        }
+                    var message = _channel.CreateMessage(
+                        MessageKind.Object,
+                        chunk: 0,
+                        TreeNode.Leaf(Rank),
+                        payload: null
                     );
+                    _channel.Send(peer, message with { Object = give(peer) });
                 }
 
                 var taken = new Dictionary<int, T>();

@@ -126,7 +126,7 @@ public sealed partial class Communicator : IDisposable
     /// </returns>
     /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
-    /// <exception cref="ArgumentException">The rows belong to shards of other ranks, or have the wrong length.</exception>
+    /// <exception cref="ArgumentException">The rows of a shard are missing, or have the wrong length.</exception>
     public IReadOnlyDictionary<int, float[]> GatherSlices(
         Operation operation,
         ShardGrid grid,
@@ -134,9 +134,20 @@ public sealed partial class Communicator : IDisposable
         Func<int, int> lengthOf
     )
     {
-        var gather = new SliceGather(_channel, grid, lengthOf);
-        gather.Check(ownRows);
-        return Run(Collective.GatherSlices, operation, () => gather.Run(ownRows));
+        var (gather, own) = (new Gather<float>(_channel), ShardRanges.For(grid.Count, Size, Rank));
+        foreach (var slice in Enumerable.Range(own.Start, own.Count).Select(grid.SliceOf).Distinct())
+        {
+            var shards = Enumerable.Range(grid.Slice(slice).Start, grid.Negatives);
+            int[] holders = [.. shards.Select(OwnerOf).Distinct()];
+            foreach (var shard in shards)
+            {
+                gather.Add(shard, OwnerOf(shard), holders, lengthOf(shard), ownRows.GetValueOrDefault(shard));
+            }
+        }
+
+        return Run(Collective.GatherSlices, operation, gather.Run);
+
+        int OwnerOf(int shard) => ShardRanges.OwnerOf(grid.Count, Size, shard);
     }
 
     /// <summary>Sends this rank's record, a sequence of bytes, to all ranks. Returns the records of all ranks.</summary>
@@ -149,11 +160,12 @@ public sealed partial class Communicator : IDisposable
     /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     /// <exception cref="ArgumentException">The record has the wrong length.</exception>
-    public IReadOnlyList<byte[]> GatherRecords(Operation operation, ReadOnlyMemory<byte> own, Func<int, int> lengthOf)
+    public IReadOnlyList<byte[]> GatherRecords(Operation operation, byte[] own, Func<int, int> lengthOf)
     {
-        var gather = new RecordGather(_channel, lengthOf);
-        gather.Check(own.Span);
-        return Run(Collective.GatherRecords, operation, () => gather.Run(own.Span));
+        var (gather, ranks) = (new Gather<byte>(_channel), Enumerable.Range(0, Size).ToArray());
+        Array.ForEach(ranks, rank => gather.Add(rank, owner: rank, readers: ranks, lengthOf(rank), own));
+        var records = Run(Collective.GatherRecords, operation, gather.Run);
+        return Array.ConvertAll(ranks, rank => records[rank]);
     }
 
     /// <summary>

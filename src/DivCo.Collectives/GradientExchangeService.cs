@@ -1,10 +1,9 @@
 using DivCo.Collectives.Exchange;
-using Google.Protobuf;
+using DivCo.Protocol.Exchange.V1;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Logging;
-using ExchangeReceipt = DivCo.Protocol.Exchange.V1.ExchangeReceipt;
 
 namespace DivCo.Collectives;
 
@@ -38,7 +37,7 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         await call.WriteResponseHeadersAsync([]);
         mailbox.Post(from, hello);
 
-        // 3. Deliver messages until the peer leaves, its stream breaks, or the receiving rank leaves.
+        // 2. Deliver messages until the peer leaves, its stream breaks, or the receiving rank leaves.
         using var either = CancellationTokenSource.CreateLinkedTokenSource(call.CancellationToken, mailbox.Closed);
         try
         {
@@ -76,8 +75,7 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
                 return messages.Current;
             }
         }
-        catch (Exception exception)
-            when (exception is InvalidDataException or IOException or InvalidProtocolBufferException)
+        catch (Exception exception) when (exception is InvalidDataException or IOException)
         {
             throw new RpcException(new Status(StatusCode.InvalidArgument, exception.Message));
         }
@@ -99,7 +97,7 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
             if (
                 left
                 || !message.BelongsTo(mailbox.Quorum)
-                || message.Kind is < MessageKind.Heartbeat or > MessageKind.Record
+                || message.Kind is < MessageKind.Heartbeat or > MessageKind.Leave
             )
             {
                 message.Payload?.Release();

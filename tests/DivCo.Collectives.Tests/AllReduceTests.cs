@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
+using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Tests;
 
@@ -71,14 +72,11 @@ public sealed class AllReduceTests
         var operation = new Operation(0, 0);
         var loan = new Loan(lender: 1);
         new LocalPeerLink(quorum, 1, own).Send(
-            new PeerMessage(Payload.Lend([1f], .., loan))
+            new PeerMessage(MessageKind.Contribution, quorum.Epoch, quorum.Hash)
             {
-                Kind = MessageKind.Contribution,
-                Epoch = quorum.Epoch,
-                QuorumHash = quorum.Hash,
                 Operation = operation,
                 Node = TreeNode.Leaf(1),
-                Element = ElementType.Float32,
+                Payload = Payload.Lend([1f], .., loan),
             }
         );
         loan.Revoke();

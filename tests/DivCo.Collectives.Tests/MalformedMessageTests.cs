@@ -26,15 +26,14 @@ public sealed class MalformedMessageTests
     public static TheoryData<string, string> Wrong =>
         new()
         {
-            { "length", "8 bytes of Float32 for chunk 0, expected 16" },
-            { "element", "of Float64 for chunk 0, expected 16 of Float32" },
+            { "length", "8 bytes for chunk 0, expected 16" },
             { "chunk", "which is not expected from it" },
             { "negative chunk", "which is not expected from it" },
             { "node", "which is not expected from it" },
             { "impossible node", "which is not expected from it" },
             { "own result", "which is not expected from it" },
-            { "rows", "which is not expected from it" },
-            { "record", "which is not expected from it" },
+            { "piece", "which is not expected from it" },
+            { "object", "it sent Object" },
             { "twice", "twice" },
             { "older update", "out of turn" },
             { "later update", "out of turn" },
@@ -62,9 +61,6 @@ public sealed class MalformedMessageTests
             case "length":
                 message.Payload = ByteString.CopyFrom(new byte[8]);
                 break;
-            case "element":
-                message.ElementType = Proto.ElementType.Float64;
-                break;
             case "chunk":
                 message.Chunk = 1;
                 break;
@@ -80,11 +76,11 @@ public sealed class MalformedMessageTests
             case "own result":
                 (message.Kind, message.NodeStart, message.NodeSize) = (Proto.MessageKind.Result, 0, 2);
                 break;
-            case "rows":
-                message.Kind = Proto.MessageKind.Rows;
+            case "piece":
+                message.Kind = Proto.MessageKind.Piece;
                 break;
-            case "record":
-                message.Kind = Proto.MessageKind.Record;
+            case "object":
+                message.Kind = Proto.MessageKind.Object;
                 break;
             case "twice":
                 await call.RequestStream.WriteAsync(message, Cancellation);
@@ -222,7 +218,6 @@ public sealed class MalformedMessageTests
             QuorumHash = quorum.Hash,
             NodeStart = shard,
             NodeSize = 1,
-            ElementType = Proto.ElementType.Float32,
             Payload = ByteString.CopyFrom([
                 .. Enumerable.Repeat(BitConverter.GetBytes(10f), Length).SelectMany(b => b),
             ]),

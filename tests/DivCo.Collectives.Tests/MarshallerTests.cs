@@ -7,11 +7,11 @@ using Proto = DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Tests;
 
-/// <summary>The hand-written marshaller, compared with the generated protobuf classes.</summary>
+/// <summary>The marshaller, compared with the generated protobuf classes.</summary>
 public sealed class MarshallerTests
 {
     private static readonly Gen<Proto.ExchangeMessage> Messages =
-        from numbers in Gen.Int.Array[9]
+        from numbers in Gen.Int.Array[8]
         from update in Gen.Long
         from hash in Gen.ULong
         from texts in Gen.String[0, 40].Array[2]
@@ -26,10 +26,9 @@ public sealed class MarshallerTests
             Chunk = numbers[3],
             NodeStart = numbers[4],
             NodeSize = numbers[5],
-            ElementType = (Proto.ElementType)numbers[6],
             TrialId = Printable(texts[0]),
-            FromRank = numbers[7],
-            ToRank = numbers[8],
+            FromRank = numbers[6],
+            ToRank = numbers[7],
             Reason = Printable(texts[1]),
             Payload = ByteString.CopyFrom(payload),
         };
@@ -55,37 +54,14 @@ public sealed class MarshallerTests
             );
 
     [Fact]
-    public void Fields_of_a_later_release_are_skipped()
+    public void A_payload_after_other_fields_is_refused()
     {
-        var bytes = new ArrayBufferWriter<byte>();
-        bytes.Write(new Proto.ExchangeMessage { Chunk = 7 }.ToByteArray());
-        bytes.Write<byte>([
-            0x80,
-            0x08,
-            5,
-            0x8a,
-            0x08,
-            2,
-            1,
-            2,
-            0x91,
-            0x08,
-            1,
-            2,
-            3,
-            4,
-            5,
-            6,
-            7,
-            8,
-            0x9d,
-            0x08,
-            1,
-            2,
-            3,
-            4,
-        ]);
-        Assert.Equal(7, ExchangeMarshaller.Read(new ReadOnlySequence<byte>(bytes.WrittenMemory)).Chunk);
+        byte[] bytes =
+        [
+            .. new Proto.ExchangeMessage { Chunk = 7 }.ToByteArray(),
+            .. new Proto.ExchangeMessage { Payload = ByteString.CopyFrom(1, 2) }.ToByteArray(),
+        ];
+        Assert.Throws<InvalidDataException>(() => ExchangeMarshaller.Read(new ReadOnlySequence<byte>(bytes)));
     }
 
     [Fact]

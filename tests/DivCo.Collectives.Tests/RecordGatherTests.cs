@@ -80,7 +80,7 @@ public sealed class RecordGatherTests
             Assert.Throws<PeerLostException>(() => Gather(communicator, 0, _ => 32))
         );
         Assert.Equal(1, lost.Rank);
-        Assert.Mentions(lost.Message, "record", "32");
+        Assert.Mentions(lost.Message, "buffer 1", "32");
         communicator.Dispose();
         _ = await disagreeing;
     }
@@ -95,12 +95,8 @@ public sealed class RecordGatherTests
             Cancellation
         );
         Assert.Contains(
-            "expected 2 bytes",
+            "expected 2 elements",
             Assert.Throws<ArgumentException>(() => communicator.GatherRecords(default, new byte[1], _ => 2)).Message
-        );
-        Assert.Contains(
-            "allowed: 0 to",
-            Assert.Throws<ArgumentException>(() => communicator.GatherRecords(default, new byte[1], _ => -1)).Message
         );
     }
 

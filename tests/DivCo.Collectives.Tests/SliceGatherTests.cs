@@ -53,7 +53,7 @@ public sealed class SliceGatherTests
         var grid = new ShardGrid(1, 2);
         var wrongShard = new Dictionary<int, float[]> { [1] = [0] };
         Assert.Contains(
-            "expected shards 0 to 0",
+            "in buffer 0",
             Assert.Throws<ArgumentException>(() => communicator.GatherSlices(default, grid, wrongShard, _ => 1)).Message
         );
         var wrongLength = new Dictionary<int, float[]> { [0] = [0, 0] };

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Threading.Channels;
+using DivCo.Protocol.Exchange.V1;
 using Grpc.Core;
-using ExchangeReceipt = DivCo.Protocol.Exchange.V1.ExchangeReceipt;
 
 namespace DivCo.Collectives.Exchange;
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 
@@ -144,12 +145,9 @@ internal sealed class Mailbox : IDisposable
             while (true)
             {
                 _abort.ThrowIfCancellationRequested();
-                for (var from = 0; from < _peers.Length; from++)
+                if (TryTake(operation, due) is { } received)
                 {
-                    if (TryTake(_peers[from], operation, due[from]) is { } message)
-                    {
-                        return (from, message);
-                    }
+                    return received;
                 }
 
                 var wait = ThrowIfLost(operation, due, started);

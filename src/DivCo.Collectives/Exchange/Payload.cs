@@ -33,10 +33,8 @@ internal abstract class Payload(int length)
         return new PooledPayload(length);
     }
 
-    public static Payload CopyOf<T>(ReadOnlySpan<T> elements)
-        where T : unmanaged
+    public static Payload CopyOf(ReadOnlySpan<byte> bytes)
     {
-        var bytes = MemoryMarshal.AsBytes(elements);
         var payload = Rent(bytes.Length);
         bytes.CopyTo(payload.Bytes);
         return payload;

@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 
@@ -13,8 +14,6 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
     private long _started;
 
     public int Rank => mailbox.Rank;
-
-    public int Size => Quorum.Size;
 
     public Quorum Quorum => mailbox.Quorum;
 
@@ -50,24 +49,10 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
     public void Expect(int from, int messages) => _due[from] += messages;
 
     /// <summary>Waits for and returns the next message of the running operation.</summary>
-    public (int From, PeerMessage Message) Receive()
-    {
-        var received = mailbox.Take(Operation, _due, _started);
-        Taken[received.From] += received.Message.Payload?.Length ?? 0;
-        return received;
-    }
+    public (int From, PeerMessage Message) Receive() => mailbox.Take(Operation, _due, _started);
 
     /// <summary>Returns the next message of the running operation without waiting. Null if none is queued.</summary>
-    public (int From, PeerMessage Message)? TryReceive()
-    {
-        var received = mailbox.TryTake(Operation, _due);
-        if (received is { } incoming)
-        {
-            Taken[incoming.From] += incoming.Message.Payload?.Length ?? 0;
-        }
-
-        return received;
-    }
+    public (int From, PeerMessage Message)? TryReceive() => mailbox.TryTake(Operation, _due);
 
     /// <summary>Counts an expected message as received. Throws if the peer has sent it before.</summary>
     public void Accept(int from, PeerMessage message)
@@ -78,24 +63,16 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
         }
 
         _due[from]--;
+        Taken[from] += message.Payload?.Length ?? 0;
     }
 
-    public PeerMessage CreateMessage(
-        MessageKind kind,
-        int chunk,
-        TreeNode node,
-        ElementType element,
-        Payload? payload
-    ) =>
-        new(payload)
+    public PeerMessage CreateMessage(MessageKind kind, int chunk, TreeNode node, Payload? payload) =>
+        new(kind, Quorum.Epoch, Quorum.Hash)
         {
-            Kind = kind,
-            Epoch = Quorum.Epoch,
-            QuorumHash = Quorum.Hash,
             Operation = Operation,
             Chunk = chunk,
             Node = node,
-            Element = element,
+            Payload = payload,
         };
 
     public void Send(int to, PeerMessage message)

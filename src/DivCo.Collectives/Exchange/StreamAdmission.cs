@@ -1,3 +1,5 @@
+using DivCo.Protocol.Exchange.V1;
+
 namespace DivCo.Collectives.Exchange;
 
 internal enum Admission

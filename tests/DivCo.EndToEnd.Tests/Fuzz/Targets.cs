@@ -73,7 +73,6 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
             Epoch = 1,
             QuorumHash = 0xfeed,
             NodeSize = 1,
-            ElementType = ElementType.Float32,
             Payload = ByteString.CopyFrom(new byte[256]),
         };
 
