@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
+using DivCo.Protocol.Exchange.V1;
 using Grpc.Core;
 
 namespace DivCo.Collectives;
@@ -13,7 +14,9 @@ public sealed class ExchangeHub
 {
     private readonly Lock _gate = new();
     private readonly StateOffers _offers = new();
-    private RecentTrials<Mailbox[]> _mailboxesOfTrial = CreateCache(256);
+    private readonly RecentTrials<Mailbox[]> _mailboxesOfTrial = new(mailboxes =>
+        mailboxes.Any(mailbox => mailbox.State == MailboxState.Open)
+    );
     private TaskCompletionSource _joined = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _staleStreams;
     private int _parkedStreams;
@@ -33,40 +36,8 @@ public sealed class ExchangeHub
     /// <summary>Fault injection for tests; null in production.</summary>
     public ScriptedKill? Kill { get; init; }
 
-    /// <summary>Maximum number of trials whose newest quorum the hub remembers. It never forgets trials that are training.</summary>
-    public int RememberedTrials
-    {
-        init => (_mailboxesOfTrial, _offers.RememberedTrials) = (CreateCache(value), value);
-    }
-
-    /// <summary>Maximum number of concurrent state transfers from this process.</summary>
-    public int MaxStateTransfers
-    {
-        get => _offers.MaxTransfers;
-        init => _offers.MaxTransfers = value;
-    }
-
-    /// <summary>A state transfer fails if its receiver reads nothing for this long.</summary>
-    public TimeSpan StateStallTimeout
-    {
-        get => _offers.StallTimeout;
-        init => _offers.StallTimeout = value;
-    }
-
     /// <summary>Number of streams and requests that this process has refused because their quorum was outdated.</summary>
     public long StaleStreams => Interlocked.Read(ref _staleStreams);
-
-    /// <summary>Number of trials whose newest quorum is remembered.</summary>
-    internal int KnownTrials
-    {
-        get
-        {
-            lock (_gate)
-            {
-                return _mailboxesOfTrial.Count;
-            }
-        }
-    }
 
     /// <summary>Number of streams that wait for the receiving rank to join.</summary>
     public int ParkedStreams => Volatile.Read(ref _parkedStreams);
@@ -84,7 +55,6 @@ public sealed class ExchangeHub
     {
         ArgumentOutOfRangeException.ThrowIfNegative(rank);
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(rank, quorum.Size);
-        timeouts.Validate();
 
         Mailbox[] mailboxes;
         TaskCompletionSource joined;
@@ -127,31 +97,27 @@ public sealed class ExchangeHub
     /// <exception cref="InvalidOperationException">
     /// This process has already joined this quorum of the trial, or a later one. Also thrown if it has already offered a state for such a quorum.
     /// </exception>
-    public IDisposable OfferState(string trialId, uint epoch, StateOffer offer)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(trialId);
-        return FindNewestJoinedEpoch(trialId) is { } joined && joined >= epoch
+    public IDisposable OfferState(string trialId, uint epoch, StateOffer offer) =>
+        FindNewestJoinedEpoch(trialId) is { } joined && joined >= epoch
             ? throw new InvalidOperationException(
                 $"Can't offer a state for quorum {epoch} of {trialId}: this process trains in quorum {joined}."
             )
             : _offers.Offer(trialId, epoch, offer);
-    }
 
     /// <summary>
     /// Starts copying the training state that another worker offers with <see cref="OfferState"/>. Blocks until that worker answers. Retries while
-    /// the worker hasn't made its offer yet, or is busy with other transfers. If the worker belongs to this process, the state is read directly from
-    /// memory.
+    /// the worker hasn't made its offer yet. If the worker belongs to this process, the state is read directly from memory.
     /// </summary>
     /// <param name="source">Device id of the other worker.</param>
     /// <param name="address">The exchange address of the other worker's process.</param>
     /// <param name="timeouts">
     /// Longest waits for the other worker: <see cref="ExchangeTimeouts.Peer"/> while it's unreachable or silent,
-    /// <see cref="ExchangeTimeouts.Join"/> until it makes its offer, and <see cref="ExchangeTimeouts.Operation"/> while it's busy.
+    /// and <see cref="ExchangeTimeouts.Join"/> until it makes its offer.
     /// </param>
     /// <param name="abort">Cancels this call and later reads of the stream, which then throw <see cref="OperationCanceledException"/>.</param>
-    /// <returns>The state. Disposing the stream ends the transfer, complete or not.</returns>
+    /// <returns>The state, with the length that the other worker announces. Disposing the stream ends the transfer, complete or not.</returns>
     /// <exception cref="PeerLostException">The other worker is gone or silent, or doesn't offer this state. The message has the reason.</exception>
-    public StateStream FetchState(
+    public Stream FetchState(
         string trialId,
         uint epoch,
         string source,
@@ -160,29 +126,28 @@ public sealed class ExchangeHub
         CancellationToken abort
     )
     {
-        ArgumentException.ThrowIfNullOrEmpty(trialId);
-        ArgumentException.ThrowIfNullOrEmpty(source);
-        timeouts.Validate();
-        var fetch = new StateFetch(trialId, epoch, source, address, timeouts, new PeerDialer(Tls, Key), abort);
-        return _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId)).Reading is { } here
-            ? fetch.Read(here)
-            : fetch.Connect();
+        var request = new FetchStateRequest
+        {
+            TrialId = trialId,
+            Epoch = epoch,
+            Source = source,
+        };
+        var chunks = _offers.Open(request, FindNewestJoinedEpoch(trialId)).Chunks
+            ?? StateFetch.Read(request, address, timeouts, new PeerDialer(Tls, Key), abort);
+        return new StateStream(chunks, request, address, abort);
     }
 
-    /// <summary>Admits or refuses another process's request for a state.</summary>
-    internal (StateAdmission Admission, string Reason, StateTransfer? Reading) OpenState(
-        string trialId,
-        uint epoch,
-        string source
-    )
+    /// <summary>Returns the chunks of the state that another process requests.</summary>
+    /// <exception cref="RpcException">NOT_FOUND: the state isn't offered yet. FAILED_PRECONDITION: the quorum or its offer has ended.</exception>
+    internal IEnumerable<StateChunk> OpenState(FetchStateRequest request)
     {
-        var answer = _offers.Open(trialId, epoch, source, FindNewestJoinedEpoch(trialId));
-        if (answer.Admission == StateAdmission.Stale)
+        var (chunks, refusal) = _offers.Open(request, FindNewestJoinedEpoch(request.TrialId));
+        if (refusal.StatusCode == StatusCode.FailedPrecondition)
         {
             CountStale();
         }
 
-        return answer;
+        return chunks ?? throw new RpcException(refusal);
     }
 
     /// <summary>Returns the mailbox that a peer's stream delivers to. Waits until the mailbox's rank has joined the quorum.</summary>
@@ -273,9 +238,6 @@ public sealed class ExchangeHub
             return _mailboxesOfTrial.Get(trialId)?[0].Quorum.Epoch;
         }
     }
-
-    private static RecentTrials<Mailbox[]> CreateCache(int trials) =>
-        new(trials, mailboxes => mailboxes.Any(mailbox => mailbox.State == MailboxState.Open));
 
     private Mailbox[] MailboxesOf(Quorum quorum)
     {

@@ -1,6 +1,5 @@
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol.Exchange.V1;
-using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Collectives;
@@ -10,7 +9,8 @@ namespace DivCo.Collectives;
 /// </summary>
 internal sealed class StateExchangeService(ExchangeHub hub) : StateExchange.StateExchangeBase
 {
-    private const int ChunkBytes = 1 << 20;
+    /// <summary>A transfer fails if its receiver reads nothing for this long.</summary>
+    private static readonly TimeSpan _stallTimeout = TimeSpan.FromSeconds(60);
 
     public override async Task Fetch(
         FetchStateRequest request,
@@ -18,64 +18,20 @@ internal sealed class StateExchangeService(ExchangeHub hub) : StateExchange.Stat
         ServerCallContext context
     )
     {
-        var (admission, reason, reading) = hub.OpenState(request.TrialId, request.Epoch, request.Source);
-        if (reading is null)
-        {
-            throw new RpcException(new Status(StatusOf(admission), reason));
-        }
-
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, reading.Failed);
-        var (content, offer) = (reading.Content, reading.Offer);
+        var state = hub.OpenState(request);
+        using var stalled = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken);
         try
         {
-            await chunks.WriteAsync(
-                new StateChunk
-                {
-                    Header = new StateHeader
-                    {
-                        Bytes = offer.Bytes,
-                        Updates = offer.Updates,
-                        Sha256 = offer.Sha256,
-                    },
-                },
-                either.Token
-            );
-            while (true)
+            foreach (var chunk in state)
             {
-                var result = await content.ReadAsync(either.Token);
-                foreach (var segment in result.Buffer)
-                {
-                    for (var rest = segment; !rest.IsEmpty; rest = rest[Math.Min(ChunkBytes, rest.Length)..])
-                    {
-                        var data = UnsafeByteOperations.UnsafeWrap(rest[..Math.Min(ChunkBytes, rest.Length)]);
-                        await chunks.WriteAsync(new StateChunk { Data = data }, either.Token);
-                        ExchangeTelemetry.CountStateBytes(data.Length);
-                    }
-                }
-
-                content.AdvanceTo(result.Buffer.End);
-                if (result.IsCompleted)
-                {
-                    return;
-                }
+                stalled.CancelAfter(_stallTimeout);
+                await chunks.WriteAsync(chunk, stalled.Token);
+                ExchangeTelemetry.CountStateBytes(chunk.Data.Length);
             }
         }
         catch (Exception exception) when (exception is not RpcException)
         {
-            throw new RpcException(new Status(StatusCode.Aborted, (reading.Failure ?? exception).Message));
-        }
-        finally
-        {
-            reading.Cancel(new IOException("the receiver disconnected"));
-            await content.CompleteAsync();
+            throw new RpcException(new Status(StatusCode.Aborted, exception.Message));
         }
     }
-
-    private static StatusCode StatusOf(StateAdmission admission) =>
-        admission switch
-        {
-            StateAdmission.Unknown => StatusCode.NotFound,
-            StateAdmission.Busy => StatusCode.ResourceExhausted,
-            _ => StatusCode.FailedPrecondition,
-        };
 }

@@ -13,7 +13,7 @@ namespace DivCo.Training;
 /// of a step. A faulty checkpoint or transfer changes nothing: see <see cref="Overwrite"/>.
 /// </summary>
 /// <remarks>
-/// Only the device's own thread may use the replica. Once it has a state, other threads may call <see cref="Write"/> and
+/// Only the device's own thread may use the replica. Once it has a state, other threads may call <see cref="Encode"/> and
 /// <see cref="Sha256"/> while the replica isn't changing.
 /// </remarks>
 public sealed class TrainingReplica : IDisposable
@@ -54,7 +54,7 @@ public sealed class TrainingReplica : IDisposable
     /// <summary>Number of completed steps.</summary>
     public int Step => _state.Step;
 
-    /// <summary>Number of bytes that <see cref="Write"/> would write now.</summary>
+    /// <summary>Number of bytes that <see cref="Encode"/> would return now.</summary>
     public long StateBytes => _state.Canonical.Bytes + Latest.Encode().Length;
 
     /// <summary>
@@ -147,14 +147,11 @@ public sealed class TrainingReplica : IDisposable
     }
 
     /// <summary>
-    /// Writes <see cref="StateBytes"/> bytes, directly from the tensors, in pieces: the two files of a checkpoint's tensors, then the newest losses
-    /// and reports. The replica must not change before the method returns.
+    /// Returns <see cref="StateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
+    /// copied from the tensors when it's taken, and is valid until the next one is. The replica must not change meanwhile.
     /// </summary>
-    public void Write(Stream destination)
-    {
-        State.Canonical.Write(destination);
-        destination.Write(Latest.Encode());
-    }
+    public IEnumerable<ReadOnlyMemory<byte>> Encode() =>
+        State.Canonical.Weights.Encode().Concat(State.Canonical.Moments.Encode()).Append(Latest.Encode());
 
     /// <summary>Reads the state of another replica of the trial from a stream, and replaces this replica's state with it.</summary>
     /// <param name="source">The stream, which ends with the state.</param>

@@ -13,16 +13,19 @@ internal sealed class OfferedState
     public const string Trial = "sweep/0";
 
     private readonly byte[] _block = new byte[(1 << 20) + 13];
-    private readonly TaskCompletionSource<Exception?> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _written;
-    private int _writers;
 
     public OfferedState(long bytes)
     {
         Bytes = bytes;
         new Random(1).NextBytes(_block);
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        Each(hash.AppendData);
+        foreach (var piece in Pieces())
+        {
+            hash.AppendData(piece.Span);
+        }
+
+        _written = 0;
         Sha256 = Convert.ToHexStringLower(hash.GetCurrentHash());
     }
 
@@ -30,46 +33,18 @@ internal sealed class OfferedState
 
     public string Sha256 { get; }
 
-    public StateOffer Offer => new(Source, Bytes, Updates: 7, Sha256, Write);
+    public StateOffer Offer => new(Source, Bytes, Pieces());
 
     /// <summary>Bytes written by all transfers.</summary>
     public long Written => Interlocked.Read(ref _written);
 
-    /// <summary>Number of transfers that are reading the state now.</summary>
-    public int Writers => Volatile.Read(ref _writers);
-
-    /// <summary>The exception of the first transfer that ended. Null if that transfer wrote the whole state.</summary>
-    public Task<Exception?> Ended => _ended.Task;
-
-    private void Write(Stream stream)
+    private IEnumerable<ReadOnlyMemory<byte>> Pieces()
     {
-        Interlocked.Increment(ref _writers);
-        try
+        for (var left = Bytes; left > 0; left -= _block.Length)
         {
-            Each(piece =>
-            {
-                stream.Write(piece);
-                Interlocked.Add(ref _written, piece.Length);
-            });
-            _ended.TrySetResult(null);
-        }
-        catch (Exception exception)
-        {
-            _ended.TrySetResult(exception);
-            throw;
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _writers);
-        }
-    }
-
-    private void Each(Action<ReadOnlySpan<byte>> take)
-    {
-        for (long written = 0, length; written < Bytes; written += length)
-        {
-            length = Math.Min(_block.Length, Bytes - written);
-            take(_block.AsSpan(0, (int)length));
+            var piece = _block.AsMemory(0, (int)Math.Min(_block.Length, left));
+            Interlocked.Add(ref _written, piece.Length);
+            yield return piece;
         }
     }
 }

@@ -27,7 +27,7 @@ public sealed class StateTransferTests
         var hashes = await Task.WhenAll(
             Enumerable.Range(0, 4).Select(_ => OnThread(() => Receive(new ExchangeHub(), server.Address, epoch: 3)))
         );
-        Assert.All(hashes, hash => Assert.Equal((state.Bytes, 7, state.Sha256, state.Sha256), hash));
+        Assert.All(hashes, hash => Assert.Equal((state.Bytes, state.Sha256), hash));
         Assert.Equal(0, server.Hub.StaleStreams);
     }
 
@@ -37,10 +37,7 @@ public sealed class StateTransferTests
         var hub = new ExchangeHub();
         var state = new OfferedState(10_000_000);
         using var offer = hub.OfferState(OfferedState.Trial, 3, state.Offer);
-        Assert.Equal(
-            (state.Bytes, 7, state.Sha256, state.Sha256),
-            await OnThread(() => Receive(hub, _nowhere, epoch: 3))
-        );
+        Assert.Equal((state.Bytes, state.Sha256), await OnThread(() => Receive(hub, _nowhere, epoch: 3)));
     }
 
     [Fact]
@@ -104,7 +101,6 @@ public sealed class StateTransferTests
         Assert.Equal(OfferedState.Source, lost.Member);
         Assert.Mentions(lost.Message, "receiving", "quorum 3", "sweep/0");
         offer.Dispose();
-        Assert.Equal(0, state.Writers);
     }
 
     [Fact]
@@ -157,7 +153,7 @@ public sealed class StateTransferTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Revoking_an_offer_waits_until_nobody_reads_the_state(bool sameProcess)
+    public async Task A_receiver_that_reads_nothing_loses_the_state_when_the_offer_ends(bool sameProcess)
     {
         await using var server = await ExchangeServer.StartAsync();
         var state = new OfferedState(Large);
@@ -167,49 +163,49 @@ public sealed class StateTransferTests
         );
         Read(stream, 1000);
         offer.Dispose();
-        Assert.Equal(0, state.Writers);
         var written = state.Written;
         var lost = await OnThread(() => Assert.Throws<PeerLostException>(() => Drain(stream)));
-
-        // If the receiver is in another process, its call is reset. So it misses the reason if it isn't reading at that moment.
         Assert.Equal(OfferedState.Source, lost.Member);
-        if (sameProcess)
-        {
-            Assert.Mentions(lost.Message, "no longer", "quorum 3");
-        }
-
+        Assert.Mentions(lost.Message, "no longer", "quorum 3");
         Assert.Equal(written, state.Written);
     }
 
     [Fact]
-    public async Task Transfers_are_bounded_in_number_and_the_next_one_gets_its_turn()
+    public async Task Ending_an_offer_waits_until_nobody_reads_the_state()
     {
-        await using var server = await ExchangeServer.StartAsync(new ExchangeHub { MaxStateTransfers = 1 });
-        await using var wire = new Wire(server.Address);
-        var state = new OfferedState(Large);
-        using var offer = server.Hub.OfferState(OfferedState.Trial, 3, state.Offer);
-        var first = await OnThread(() => Fetch(new ExchangeHub(), server.Address, 3, _patient, Cancellation));
-        var second = OnThread(() => Receive(new ExchangeHub(), wire.Address, epoch: 3));
-        await wire.CarriedAsync(1, Cancellation);
-        Assert.Equal(1, state.Writers);
-        Assert.False(second.IsCompleted);
-        first.Dispose();
-        Assert.Equal(state.Sha256, (await second).Actual);
-    }
+        var hub = new ExchangeHub();
+        using SemaphoreSlim reading = new(0),
+            proceed = new(0);
+        var offer = hub.OfferState(OfferedState.Trial, 3, new StateOffer(OfferedState.Source, 1, Pieces()));
+        var receiving = OnThread(() => Record.Exception(() => Receive(hub, _nowhere, epoch: 3)));
+        await reading.WaitAsync(Cancellation);
+        var ending = OnThread(() => Record.Exception(offer.Dispose));
+        while (hub.StaleStreams == 0)
+        {
+            _ = Record.Exception(() =>
+                hub.OpenState(
+                    new()
+                    {
+                        TrialId = OfferedState.Trial,
+                        Epoch = 3,
+                        Source = OfferedState.Source,
+                    }
+                )
+            );
+            await Task.Yield();
+        }
 
-    [Fact]
-    public async Task A_receiver_that_reads_nothing_does_not_hold_the_state_forever()
-    {
-        await using var server = await ExchangeServer.StartAsync(
-            new ExchangeHub { StateStallTimeout = TimeSpan.FromSeconds(1) }
-        );
-        var state = new OfferedState(Large);
-        using var offer = server.Hub.OfferState(OfferedState.Trial, 3, state.Offer);
-        using var stream = await OnThread(() => Fetch(new ExchangeHub(), server.Address, 3, _patient, Cancellation));
-        Assert.IsType<TimeoutException>(await state.Ended);
-        var lost = await OnThread(() => Assert.Throws<PeerLostException>(() => Drain(stream)));
-        Assert.Equal(OfferedState.Source, lost.Member);
-        Assert.Equal(0, state.Writers);
+        Assert.False(ending.IsCompleted);
+        proceed.Release();
+        Assert.Null(await ending);
+        Assert.IsType<PeerLostException>(await receiving);
+
+        IEnumerable<ReadOnlyMemory<byte>> Pieces()
+        {
+            reading.Release();
+            proceed.Wait(Cancellation);
+            yield return new byte[1];
+        }
     }
 
     [Theory]
@@ -249,7 +245,7 @@ public sealed class StateTransferTests
         Assert.IsType<OperationCanceledException>(await OnThread(() => Record.Exception(() => Drain(stream))));
     }
 
-    private static StateStream Fetch(
+    private static Stream Fetch(
         ExchangeHub hub,
         Uri address,
         uint epoch,
@@ -258,19 +254,15 @@ public sealed class StateTransferTests
         string source = OfferedState.Source
     ) => hub.FetchState(OfferedState.Trial, epoch, source, address, timeouts, abort);
 
-    private static (long Bytes, long Updates, string Announced, string Actual) Receive(
-        ExchangeHub hub,
-        Uri address,
-        uint epoch
-    )
+    private static (long Bytes, string Actual) Receive(ExchangeHub hub, Uri address, uint epoch)
     {
         using var stream = Fetch(hub, address, epoch, _patient, Cancellation);
-        return (stream.Bytes, stream.Updates, stream.Sha256, Drain(stream));
+        return (stream.Length, Drain(stream));
     }
 
-    private static string Drain(StateStream stream) => Convert.ToHexStringLower(SHA256.HashData(stream));
+    private static string Drain(Stream stream) => Convert.ToHexStringLower(SHA256.HashData(stream));
 
-    private static void Read(StateStream stream, int bytes) => stream.ReadExactly(new byte[bytes]);
+    private static void Read(Stream stream, int bytes) => stream.ReadExactly(new byte[bytes]);
 
     private static Task<PeerLostException> LostAsync(
         Uri address,

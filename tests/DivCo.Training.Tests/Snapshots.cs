@@ -8,6 +8,15 @@ internal static class Snapshots
     public static TrainingSnapshot ToSnapshot(this StateCopy copy) =>
         new(copy.Step, Read(copy.Canonical.Weights), Read(copy.Canonical.Moments));
 
+    /// <summary>Writes the bytes that the replica would send to another one.</summary>
+    public static void Write(this TrainingReplica replica, Stream destination)
+    {
+        foreach (var piece in replica.Encode())
+        {
+            destination.Write(piece.Span);
+        }
+    }
+
     /// <summary>Loads all tensors of a checkpoint, and verifies every byte.</summary>
     public static TrainingSnapshot Load(
         this CheckpointFolder checkpoints,

@@ -26,22 +26,6 @@ public sealed record ExchangeTimeouts
 
     /// <summary>Time between two heartbeats on an idle link.</summary>
     internal TimeSpan Heartbeat => Peer / 5;
-
-    internal void Validate()
-    {
-        Check(nameof(Peer), Peer);
-        Check(nameof(Join), Join);
-        Check(nameof(Operation), Operation);
-        Check(nameof(Flush), Flush);
-    }
-
-    private static void Check(string name, TimeSpan value)
-    {
-        if (value <= TimeSpan.Zero || value > TimeSpan.FromDays(1))
-        {
-            throw new ArgumentOutOfRangeException(name, value, $"{name}: must be more than zero and at most one day.");
-        }
-    }
 }
 
 /// <summary>

@@ -99,39 +99,23 @@ internal sealed class GrpcPeerLink : IPeerLink
     /// Connects to the peer's process, with retries until it answers. Returns when the peer's rank has joined the quorum (all
     /// workers that train the trial together).
     /// </summary>
-    private async Task<AsyncClientStreamingCall<PeerMessage, ExchangeReceipt>> ConnectAsync(CallInvoker peer)
+    private Task<AsyncClientStreamingCall<PeerMessage, ExchangeReceipt>> ConnectAsync(CallInvoker peer)
     {
         var started = Stopwatch.GetTimestamp();
-        var retry = PeerDialer.FirstRetry;
-        while (true)
+        var options = new CallOptions(CreateHeaders(), cancellationToken: _cut.Token);
+        return PeerDialer.CallAsync(
+            () => peer.AsyncClientStreamingCall(ExchangeCall.Method, null, options),
+            GreetAsync,
+            status => status == StatusCode.Unavailable ? _timeouts.Join : TimeSpan.Zero,
+            _cut.Token
+        );
+
+        async Task GreetAsync(AsyncClientStreamingCall<PeerMessage, ExchangeReceipt> call)
         {
-            var call = peer.AsyncClientStreamingCall(
-                ExchangeCall.Method,
-                null,
-                new CallOptions(CreateHeaders(), cancellationToken: _cut.Token)
-            );
-            try
-            {
-                var hello = call.RequestStream.WriteAsync(PeerMessage.Hello(_mailbox.Quorum, _mailbox.Rank, _peer));
-                var left = _timeouts.Join - Stopwatch.GetElapsedTime(started);
-                await call.ResponseHeadersAsync.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-                await hello;
-                return call;
-            }
-            catch (RpcException exception)
-                when (exception.StatusCode == StatusCode.Unavailable
-                    && Stopwatch.GetElapsedTime(started) < _timeouts.Join
-                )
-            {
-                call.Dispose();
-                await Task.Delay(retry, _cut.Token);
-                retry = retry * 2 < PeerDialer.LongestRetry ? retry * 2 : PeerDialer.LongestRetry;
-            }
-            catch
-            {
-                call.Dispose();
-                throw;
-            }
+            var hello = call.RequestStream.WriteAsync(PeerMessage.Hello(_mailbox.Quorum, _mailbox.Rank, _peer));
+            var left = _timeouts.Join - Stopwatch.GetElapsedTime(started);
+            await call.ResponseHeadersAsync.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+            await hello;
         }
     }
 

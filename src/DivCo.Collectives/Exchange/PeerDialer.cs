@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net.Sockets;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -9,8 +10,41 @@ namespace DivCo.Collectives.Exchange;
 /// <param name="key">The key sent to peers. Null if they don't require one.</param>
 internal sealed class PeerDialer(ExchangeTls? tls, ExchangeKey? key)
 {
-    public static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(25);
-    public static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan _longestPause = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Starts a call, and starts it again until the peer answers. Returns the call that succeeded.</summary>
+    /// <param name="answered">Completes when the peer has answered.</param>
+    /// <param name="retryLimit">Returns how long to retry calls that fail with a status.</param>
+    public static async Task<T> CallAsync<T>(
+        Func<T> start,
+        Func<T, Task> answered,
+        Func<StatusCode, TimeSpan> retryLimit,
+        CancellationToken cancel
+    )
+        where T : IDisposable
+    {
+        var started = Stopwatch.GetTimestamp();
+        for (var pause = _firstPause; ; pause = pause * 2 < _longestPause ? pause * 2 : _longestPause)
+        {
+            var call = start();
+            try
+            {
+                await answered(call);
+                return call;
+            }
+            catch (RpcException exception) when (Stopwatch.GetElapsedTime(started) < retryLimit(exception.StatusCode))
+            {
+                call.Dispose();
+                await Task.Delay(pause, cancel);
+            }
+            catch
+            {
+                call.Dispose();
+                throw;
+            }
+        }
+    }
 
     /// <summary>Returns the headers that prove that a call comes from the same cluster.</summary>
     public Metadata CreateAuthHeaders() =>

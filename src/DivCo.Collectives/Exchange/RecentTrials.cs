@@ -5,9 +5,9 @@ namespace DivCo.Collectives.Exchange;
 /// trials that were updated longest ago, except those in use. If a worker of an older quorum connects, the newest quorum shows that it must be
 /// refused. After the trial was evicted, such a worker waits until it times out.
 /// </summary>
-/// <param name="limit">Maximum number of trials. The cache exceeds it only if more trials are in use.</param>
 /// <param name="isInUse">Returns true if a value must not be evicted.</param>
-internal sealed class RecentTrials<T>(int limit, Func<T, bool> isInUse)
+/// <param name="limit">Maximum number of trials. The cache exceeds it only if more trials are in use.</param>
+internal sealed class RecentTrials<T>(Func<T, bool> isInUse, int limit = 256)
     where T : class
 {
     // Ordered by the last call of Set, the oldest first.

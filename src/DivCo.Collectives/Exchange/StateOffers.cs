@@ -1,40 +1,40 @@
+using DivCo.Protocol.Exchange.V1;
+using Google.Protobuf;
+using Grpc.Core;
+
 namespace DivCo.Collectives.Exchange;
 
-/// <summary>
-/// The training states that workers of this process offer to new workers, at most one for each trial. Also keeps track of the running transfers.
-/// </summary>
+/// <summary>A worker's training state, which new workers can copy. It doesn't change until the offer ends.</summary>
+/// <param name="Source">Device id of the worker.</param>
+/// <param name="Bytes">Number of bytes in all pieces.</param>
+/// <param name="Pieces">
+/// Copies of the state's bytes, made as they are enumerated. Each transfer enumerates them anew, on any threads. A piece must stay valid until its
+/// transfer takes the next one, even if the offer has ended.
+/// </param>
+public sealed record StateOffer(string Source, long Bytes, IEnumerable<ReadOnlyMemory<byte>> Pieces);
+
+/// <summary>The training states that workers of this process offer to new workers, at most one for each trial.</summary>
 internal sealed class StateOffers
 {
+    public const int MaxChunkBytes = 1 << 20;
+
     private static readonly TimeSpan _revokeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new();
-    private RecentTrials<Entry> _newest = CreateCache(256);
-    private int _running;
-
-    /// <summary>Maximum number of concurrent transfers.</summary>
-    public int MaxTransfers { get; set; } = 4;
-
-    /// <summary>Number of trials whose newest offer is remembered. Must be set before the first offer.</summary>
-    public int RememberedTrials
-    {
-        set => _newest = CreateCache(value);
-    }
-
-    /// <summary>A transfer fails if its receiver reads nothing for this long.</summary>
-    public TimeSpan StallTimeout { get; set; } = TimeSpan.FromSeconds(60);
+    private readonly RecentTrials<Entry> _newest = new(entry => !entry.IsRevoked);
 
     /// <exception cref="InvalidOperationException">
     /// This process has already offered a state for this quorum of the trial, or for a later one.
     /// </exception>
     public IDisposable Offer(string trialId, uint epoch, StateOffer offer)
     {
-        var entry = new Entry(this, trialId, epoch, offer);
+        var entry = new Entry(trialId, epoch, offer);
         lock (_gate)
         {
             if (_newest.Get(trialId) is { } before && before.Epoch >= epoch)
             {
                 throw new InvalidOperationException(
-                    $"Can't offer a state for quorum {epoch} of {trialId}: {before.Offer.Source} already offered one for quorum {before.Epoch}."
+                    $"Can't offer a state for quorum {epoch} of {trialId}: {before.Source} already offered one for quorum {before.Epoch}."
                 );
             }
 
@@ -44,155 +44,88 @@ internal sealed class StateOffers
         return entry;
     }
 
-    /// <summary>Starts a transfer, or returns the reason why it's refused.</summary>
-    public (StateAdmission Admission, string Reason, StateTransfer? Reading) Open(
-        string trialId,
-        uint epoch,
-        string source,
-        uint? newestJoined
-    )
+    /// <summary>Returns the chunks of a state. If they are null, the status has the reason.</summary>
+    /// <param name="newestJoined">The newest epoch of the trial that a rank of this process has joined.</param>
+    public (IEnumerable<StateChunk>? Chunks, Status Refusal) Open(FetchStateRequest request, uint? newestJoined)
     {
+        var quorum = $"quorum {request.Epoch} of {request.TrialId}";
         lock (_gate)
         {
-            var entry = _newest.Get(trialId);
-            var (admission, reason) = Decide(trialId, epoch, source, entry, newestJoined);
-            if (admission != StateAdmission.Admit)
+            var entry = _newest.Get(request.TrialId);
+            if (entry is null || entry.Epoch < request.Epoch)
             {
-                return (admission, reason, null);
+                return newestJoined >= request.Epoch
+                    ? Stale($"{quorum} has already started: this process trains in quorum {newestJoined}")
+                    : (null, new Status(StatusCode.NotFound, $"no state for {quorum} is offered here yet"));
             }
 
-            _running++;
-            return (admission, reason, entry!.Open());
+            return entry switch
+            {
+                _ when entry.Epoch > request.Epoch => Stale(
+                    $"{quorum} is over: a state for quorum {entry.Epoch} was offered here"
+                ),
+                { IsRevoked: true } => Stale($"the state for {quorum} is no longer offered"),
+                _ when entry.Source != request.Source => Stale(
+                    $"the state for {quorum} is offered by {entry.Source} here, not by {request.Source}"
+                ),
+                _ => (entry.Read(), Status.DefaultSuccess),
+            };
         }
+
+        static (IEnumerable<StateChunk>?, Status) Stale(string reason) =>
+            (null, new Status(StatusCode.FailedPrecondition, reason));
     }
 
-    private static RecentTrials<Entry> CreateCache(int trials) => new(trials, entry => !entry.IsRevoked);
-
-    private (StateAdmission Admission, string Reason) Decide(
-        string trialId,
-        uint epoch,
-        string source,
-        Entry? entry,
-        uint? newestJoined
-    )
+    /// <summary>The offer of one training state. Transfers only touch the state while they copy a piece, so a slow receiver can't hold it.</summary>
+    private sealed class Entry(string trialId, uint epoch, StateOffer offer) : IDisposable
     {
-        if (entry is not null && entry.Epoch > epoch)
-        {
-            return (
-                StateAdmission.Stale,
-                $"quorum {epoch} of {trialId} is over: a state for quorum {entry.Epoch} was offered here"
-            );
-        }
-
-        if (entry is not { } offered || offered.Epoch < epoch)
-        {
-            return newestJoined >= epoch
-                ? (
-                    StateAdmission.Stale,
-                    $"quorum {epoch} of {trialId} has already started: this process trains in quorum {newestJoined}"
-                )
-                : (StateAdmission.Unknown, $"no state for quorum {epoch} of {trialId} is offered here yet");
-        }
-
-        if (offered.IsRevoked)
-        {
-            return (StateAdmission.Stale, $"the state for quorum {epoch} of {trialId} is no longer offered");
-        }
-
-        if (offered.Offer.Source != source)
-        {
-            return (
-                StateAdmission.Stale,
-                $"the state for quorum {epoch} of {trialId} is offered by {offered.Offer.Source} here, not by {source}"
-            );
-        }
-
-        return _running < MaxTransfers
-            ? (StateAdmission.Admit, "")
-            : (StateAdmission.Busy, $"this process is already sending {MaxTransfers} states");
-    }
-
-    /// <summary>The offer of one training state. Disposing this object ends the offer.</summary>
-    private sealed class Entry(StateOffers offers, string trialId, uint epoch, StateOffer offer) : IDisposable
-    {
-        private readonly HashSet<StateTransfer> _readings = [];
+        private readonly Lock _reading = new();
+        private volatile bool _isRevoked;
 
         public uint Epoch => epoch;
 
-        public StateOffer Offer => offer;
+        public string Source => offer.Source;
 
-        public bool IsRevoked { get; private set; }
+        public bool IsRevoked => _isRevoked;
 
-        public StateTransfer Open()
+        /// <exception cref="IOException">The offer has ended.</exception>
+        public IEnumerable<StateChunk> Read()
         {
-            var reading = new StateTransfer(offer, offers.StallTimeout, Close);
-            _readings.Add(reading);
-            reading.Start();
-            return reading;
+            yield return new StateChunk { TotalBytes = offer.Bytes };
+            using var pieces = offer.Pieces.GetEnumerator();
+            while (CopyNext(pieces))
+            {
+                for (var start = 0; start < pieces.Current.Length; start += MaxChunkBytes)
+                {
+                    var data = pieces.Current.Slice(start, Math.Min(MaxChunkBytes, pieces.Current.Length - start));
+                    yield return new StateChunk { Data = UnsafeByteOperations.UnsafeWrap(data) };
+                }
+            }
         }
 
         /// <summary>Ends the offer, and returns when no transfer reads the state any more.</summary>
-        /// <exception cref="TimeoutException">
-        /// A transfer didn't stop in time. It might still read the state, so the state must not be changed.
-        /// </exception>
+        /// <exception cref="TimeoutException">A transfer still reads the state, so the state must not be changed.</exception>
         public void Dispose()
         {
-            StateTransfer[] readings;
-            lock (offers._gate)
-            {
-                IsRevoked = true;
-                readings = [.. _readings];
-            }
-
-            var revoked = new IOException($"{offer.Source} no longer offers its state for quorum {epoch} of {trialId}");
-            foreach (var reading in readings)
-            {
-                reading.Cancel(revoked);
-            }
-
-            if (!readings.All(reading => reading.WaitForExit(_revokeTimeout)))
+            _isRevoked = true;
+            if (!_reading.TryEnter(_revokeTimeout))
             {
                 throw new TimeoutException(
-                    $"A transfer of the state of {offer.Source} for quorum {epoch} of {trialId} did not end within {_revokeTimeout.TotalSeconds:0.#} s of its cancellation."
+                    $"A transfer of the state of {Source} for quorum {epoch} of {trialId} did not end within {_revokeTimeout.TotalSeconds:0.#} s of its cancellation."
                 );
             }
+
+            _reading.Exit();
         }
 
-        private void Close(StateTransfer reading)
+        private bool CopyNext(IEnumerator<ReadOnlyMemory<byte>> pieces)
         {
-            lock (offers._gate)
+            lock (_reading)
             {
-                _readings.Remove(reading);
-                offers._running--;
+                return _isRevoked
+                    ? throw new IOException($"{Source} no longer offers its state for quorum {epoch} of {trialId}")
+                    : pieces.MoveNext();
             }
         }
     }
 }
-
-/// <summary>The answer to a worker that requests a training state.</summary>
-internal enum StateAdmission
-{
-    Admit,
-
-    /// <summary>The state isn't offered yet.</summary>
-    Unknown,
-
-    /// <summary>The state belongs to an outdated quorum, or is no longer offered.</summary>
-    Stale,
-
-    /// <summary>Too many transfers are running.</summary>
-    Busy,
-}
-
-/// <summary>A worker's training state, which new workers can copy. It doesn't change until the offer ends.</summary>
-/// <param name="Source">Device id of the worker.</param>
-/// <param name="Bytes">Number of bytes that <paramref name="Write"/> writes.</param>
-/// <param name="Updates">Number of updates (optimizer steps) that the state includes.</param>
-/// <param name="Sha256">
-/// SHA-256 of the state, in hexadecimal digits. The transfer doesn't verify this hash, because only the receiver knows which bytes were hashed.
-/// </param>
-/// <param name="Write">
-/// Writes the state. Each transfer calls this function on a thread of its own, so several calls may run at once. The stream blocks while the receiver
-/// is slow, and throws when the transfer has ended.
-/// </param>
-public sealed record StateOffer(string Source, long Bytes, long Updates, string Sha256, Action<Stream> Write);

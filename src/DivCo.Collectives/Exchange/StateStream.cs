@@ -1,50 +1,30 @@
-using System.Buffers;
-using System.IO.Pipelines;
+using DivCo.Protocol.Exchange.V1;
+using Grpc.Core;
 
 namespace DivCo.Collectives.Exchange;
 
 /// <summary>
 /// The training state that is being received from another worker. Reading blocks until more data arrives. The stream ends
-/// after exactly <see cref="Bytes"/> bytes, and doesn't verify them. Only one thread may use it.
+/// after exactly <see cref="Length"/> bytes, and doesn't verify them. Only one thread may use it.
 /// </summary>
 /// <remarks>
 /// Reading throws <see cref="PeerLostException"/> if the source is gone or silent, and <see cref="OperationCanceledException"/> after a cancellation.
 /// </remarks>
-public sealed class StateStream : Stream
+internal sealed class StateStream : Stream
 {
-    private readonly PipeReader _content;
-    private readonly Func<Exception, Exception> _describe;
-    private readonly TimeSpan _timeout;
+    private readonly IEnumerator<StateChunk> _chunks;
+    private readonly FetchStateRequest _request;
+    private readonly Uri _address;
     private readonly CancellationToken _abort;
-    private readonly Action _close;
-    private long _read;
+    private ReadOnlyMemory<byte> _unread;
+    private long _received;
 
-    /// <param name="timeout">Longest wait for more data.</param>
-    /// <param name="describe">Converts the error that ended the transfer to the exception that reading throws.</param>
-    /// <param name="close">Called when the stream is disposed.</param>
-    internal StateStream(
-        long bytes,
-        long updates,
-        string sha256,
-        PipeReader content,
-        TimeSpan timeout,
-        Func<Exception, Exception> describe,
-        Action close,
-        CancellationToken abort
-    )
+    /// <summary>Waits for the first chunk.</summary>
+    public StateStream(IEnumerable<StateChunk> chunks, FetchStateRequest request, Uri address, CancellationToken abort)
     {
-        (Bytes, Updates, Sha256) = (bytes, updates, sha256);
-        (_content, _timeout, _describe, _close, _abort) = (content, timeout, describe, close, abort);
+        (_chunks, _request, _address, _abort) = (chunks.GetEnumerator(), request, address, abort);
+        Length = Next()?.TotalBytes ?? throw Lost("it ended the call without a message");
     }
-
-    /// <summary>Size of the whole state in bytes, as announced by the source.</summary>
-    public long Bytes { get; }
-
-    /// <summary>Number of updates that the state includes, as announced by the source.</summary>
-    public long Updates { get; }
-
-    /// <summary>SHA-256 of the state, as announced by the source.</summary>
-    public string Sha256 { get; }
 
     public override bool CanRead => true;
 
@@ -52,39 +32,32 @@ public sealed class StateStream : Stream
 
     public override bool CanWrite => false;
 
-    public override long Length => Bytes;
+    /// <summary>Size of the whole state in bytes, as announced by the source.</summary>
+    public override long Length { get; }
 
     public override long Position
     {
-        get => _read;
+        get => _received - _unread.Length;
         set => throw new NotSupportedException();
     }
 
     public override int Read(Span<byte> buffer)
     {
-        if (buffer.IsEmpty)
+        while (_unread.IsEmpty && Next() is { } chunk)
         {
-            return 0;
+            _unread = chunk.Data.Memory;
+            _received += _unread.Length;
         }
 
-        try
+        if (_received > Length || (_unread.IsEmpty && _received < Length))
         {
-            var result = Next();
-            var count = (int)Math.Min(buffer.Length, result.Buffer.Length);
-            if (_read + result.Buffer.Length > Bytes || (count == 0 && _read < Bytes))
-            {
-                throw new InvalidDataException($"it sent {_read + result.Buffer.Length} bytes, but announced {Bytes}");
-            }
+            throw Lost($"it sent {_received} bytes, but announced {Length}");
+        }
 
-            result.Buffer.Slice(0, count).CopyTo(buffer);
-            _content.AdvanceTo(result.Buffer.GetPosition(count));
-            _read += count;
-            return count;
-        }
-        catch (Exception exception)
-        {
-            throw _abort.IsCancellationRequested ? new OperationCanceledException(_abort) : _describe(exception);
-        }
+        var count = Math.Min(buffer.Length, _unread.Length);
+        _unread.Span[..count].CopyTo(buffer);
+        _unread = _unread[count..];
+        return count;
     }
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
@@ -99,82 +72,30 @@ public sealed class StateStream : Stream
 
     protected override void Dispose(bool disposing)
     {
-        if (disposing)
-        {
-            _content.Complete();
-            _close();
-        }
-
+        _chunks.Dispose();
         base.Dispose(disposing);
     }
 
-    private ReadResult Next()
+    /// <returns>Null after the last chunk.</returns>
+    private StateChunk? Next()
     {
-        var next = _content.ReadAsync(_abort).AsTask();
-        return Task.WaitAny([next], _timeout) == 0
-            ? next.GetAwaiter().GetResult()
-            : throw new TimeoutException($"it sent nothing for {_timeout.TotalSeconds:0.###} s");
-    }
-}
-
-/// <summary>
-/// A stream that writes to a pipe, and blocks while the pipe is full. It divides large spans into small blocks, because
-/// the pipe checks its limit only after each write.
-/// </summary>
-/// <param name="stallTimeout">Longest wait for room in the pipe.</param>
-internal sealed class BlockingPipeStream(PipeWriter pipe, TimeSpan stallTimeout, CancellationToken cancel) : Stream
-{
-    private const int BlockBytes = 256 << 10;
-
-    public override bool CanRead => false;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => true;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
-
-    /// <exception cref="OperationCanceledException">The transfer was cancelled.</exception>
-    /// <exception cref="TimeoutException">The pipe stayed full for the whole stall timeout, because the receiver read nothing.</exception>
-    /// <exception cref="IOException">The receiver disconnected.</exception>
-    public override void Write(ReadOnlySpan<byte> buffer)
-    {
-        while (!buffer.IsEmpty)
+        try
         {
-            cancel.ThrowIfCancellationRequested();
-            var block = buffer[..Math.Min(BlockBytes, buffer.Length)];
-            block.CopyTo(pipe.GetSpan(block.Length));
-            pipe.Advance(block.Length);
-            if (Wait(pipe.FlushAsync(cancel)).IsCompleted)
-            {
-                throw new IOException("the receiver disconnected");
-            }
-
-            buffer = buffer[block.Length..];
+            _abort.ThrowIfCancellationRequested();
+            return _chunks.MoveNext() ? _chunks.Current : null;
+        }
+        catch (Exception e)
+        {
+            var reason = e is RpcException rpc ? rpc.Status.Detail : e.Message;
+            throw _abort.IsCancellationRequested ? new OperationCanceledException(_abort) : Lost(reason, e);
         }
     }
 
-    public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
-
-    public override void Flush() { }
-
-    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    private FlushResult Wait(ValueTask<FlushResult> pending)
-    {
-        var flush = pending.AsTask();
-        return Task.WaitAny([flush], stallTimeout) == 0
-            ? flush.GetAwaiter().GetResult()
-            : throw new TimeoutException($"the receiver read nothing for {stallTimeout.TotalSeconds:0.#} s");
-    }
+    private PeerLostException Lost(string reason, Exception? cause = null) =>
+        new(
+            -1,
+            _request.Source,
+            $"Lost {_request.Source} at {_address} while receiving its state for quorum {_request.Epoch} of {_request.TrialId}: {reason.TrimEnd('.')}.",
+            cause
+        );
 }

@@ -15,13 +15,6 @@ internal sealed record CanonicalState(CanonicalFile Weights, CanonicalFile Momen
     /// <summary>Length of both files in bytes, the same for all states of a trial.</summary>
     public long Bytes => Weights.Bytes + Moments.Bytes;
 
-    /// <summary>Writes both files. The state must not change during the call.</summary>
-    public void Write(Stream destination)
-    {
-        Weights.Write(destination);
-        Moments.Write(destination);
-    }
-
     /// <summary>Returns the <see cref="CheckpointManifest.StateHash"/> of both files, with the number of updates in place of the step.</summary>
     public string Sha256(long updates) => Hash(Stream.Null, updates, (file, stream) => file.Write(stream));
 
@@ -92,14 +85,23 @@ internal sealed class CanonicalFile
     /// <summary>Writes the file. The tensors must not change during the call.</summary>
     public void Write(Stream destination)
     {
-        destination.Write(_header);
-        var buffer = new float[Pieces.Length];
+        foreach (var piece in Encode())
+        {
+            destination.Write(piece.Span);
+        }
+    }
+
+    /// <summary>Returns the file in pieces, each valid until the next one is taken. The tensors must not change meanwhile.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Encode()
+    {
+        yield return _header;
+        var buffer = new byte[Pieces.Length * sizeof(float)];
         foreach (var (entry, tensors, offset) in _places.Values)
         {
             foreach (var (start, length) in Pieces.Of(entry.Length))
             {
-                tensors.Read(offset + start, buffer.AsSpan(0, length));
-                destination.Write(MemoryMarshal.AsBytes(buffer.AsSpan(0, length)));
+                tensors.Read(offset + start, MemoryMarshal.Cast<byte, float>(buffer.AsSpan())[..length]);
+                yield return buffer.AsMemory(0, length * sizeof(float));
             }
         }
     }

@@ -95,7 +95,7 @@ public sealed class TrainingSessionTests
 
         public void Preload(CancellationToken cancel) { }
 
-        public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit) => new MemoryStream();
+        public IDisposable ShareState(string deviceId, uint epoch) => new MemoryStream();
 
         public DeviceExit Execute(
             QuorumAction action,

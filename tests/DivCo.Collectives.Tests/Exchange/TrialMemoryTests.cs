@@ -8,7 +8,7 @@ public sealed class TrialMemoryTests
     public void The_oldest_unused_trial_is_evicted_first_and_one_in_use_never()
     {
         var inUse = new HashSet<string> { "b1" };
-        var memory = new RecentTrials<string>(3, inUse.Contains);
+        var memory = new RecentTrials<string>(inUse.Contains, limit: 3);
         foreach (var name in (string[])["a", "b", "c"])
         {
             memory.Set(name, name + 1);
@@ -29,14 +29,14 @@ public sealed class TrialMemoryTests
     [Fact]
     public void A_process_that_trains_many_trials_remembers_a_bounded_number()
     {
-        var hub = new ExchangeHub { RememberedTrials = 8 };
+        var hub = new ExchangeHub();
         using var first = hub.Join(
             Ranks.LocalQuorum(1, epoch: 7, trialId: "long/0"),
             0,
             ExchangeTimeouts.Default,
             TestContext.Current.CancellationToken
         );
-        for (var trial = 0; trial < 100; trial++)
+        for (var trial = 0; trial < 300; trial++)
         {
             using var one = hub.Join(
                 Ranks.LocalQuorum(1, trialId: $"short/{trial}"),
@@ -44,14 +44,18 @@ public sealed class TrialMemoryTests
                 ExchangeTimeouts.Default,
                 TestContext.Current.CancellationToken
             );
-            using var offer = hub.OfferState(
-                $"short/{trial}",
-                2,
-                new StateOffer("silo/cpu000", 1, 0, "", stream => stream.WriteByte(0))
-            );
+            using var offer = hub.OfferState($"short/{trial}", 2, new StateOffer("silo/cpu000", 0, []));
         }
 
-        Assert.InRange(hub.KnownTrials, 1, 9);
+        // The hub has forgotten the first short trial, so it accepts the same quorum epochs again.
+        hub.Join(
+                Ranks.LocalQuorum(1, trialId: "short/0"),
+                0,
+                ExchangeTimeouts.Default,
+                TestContext.Current.CancellationToken
+            )
+            .Dispose();
+        hub.OfferState("short/0", 2, new StateOffer("silo/cpu000", 0, [])).Dispose();
 
         // The hub still knows the trial that is training, so it refuses an older quorum epoch.
         Assert.Throws<InvalidOperationException>(() =>

@@ -81,14 +81,10 @@ internal sealed class DeviceTrial(
         }
     }
 
-    public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit)
+    public IDisposable ShareState(string deviceId, uint epoch)
     {
         var replica = _replica!;
-        return hub.OfferState(
-            ticket.TrialId,
-            epoch,
-            new StateOffer(deviceId, replica.StateBytes, commit.Updates, commit.Sha256, replica.Write)
-        );
+        return hub.OfferState(ticket.TrialId, epoch, new StateOffer(deviceId, replica.StateBytes, replica.Encode()));
     }
 
     public DeviceExit Execute(
@@ -356,7 +352,7 @@ internal sealed class DeviceTrial(
         );
         try
         {
-            replica.Receive(state, state.Bytes, state.Updates, source.Commit.Sha256, abort);
+            replica.Receive(state, state.Length, source.Commit.Updates, source.Commit.Sha256, abort);
         }
         catch (InvalidDataException e)
         {

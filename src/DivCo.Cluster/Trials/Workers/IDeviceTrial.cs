@@ -34,7 +34,7 @@ internal interface IDeviceTrial : IDisposable
     /// <summary>
     /// Lets other workers of the trial copy this worker's state, if they are new or behind. They may copy it until the caller disposes the result.
     /// </summary>
-    IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit);
+    IDisposable ShareState(string deviceId, uint epoch);
 
     /// <summary>Runs an action and returns how it ended. Errors become part of the result, and are never thrown.</summary>
     DeviceExit Execute(QuorumAction action, Prepare assignment, Func<bool> stopRequested, CancellationToken abort);

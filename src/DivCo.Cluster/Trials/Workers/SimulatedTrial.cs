@@ -56,7 +56,7 @@ internal sealed class SimulatedTrial(
     public void Save() { }
 
     /// <summary>Does nothing, because the other workers can compute the state from the step.</summary>
-    public IDisposable ShareState(string deviceId, uint epoch, QuorumCommit commit) => new MemoryStream();
+    public IDisposable ShareState(string deviceId, uint epoch) => new MemoryStream();
 
     public DeviceExit Execute(
         QuorumAction action,

@@ -303,7 +303,7 @@ internal sealed class TrainingSession : IDisposable
         }
         else
         {
-            _sharedState ??= _trial!.ShareState(_device.Id, _participant.Promised, _participant.Commit!);
+            _sharedState ??= _trial!.ShareState(_device.Id, _participant.Promised);
         }
     }
 
