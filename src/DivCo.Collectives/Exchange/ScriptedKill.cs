@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using System.Globalization;
+using System.Text.RegularExpressions;
 
 namespace DivCo.Collectives.Exchange;
 
@@ -23,7 +23,7 @@ public enum KillPhase
 /// Fault injection: kills this process with SIGKILL at an exact point of one update. No signal from another process could
 /// be timed so precisely. Only tests and an environment variable can request this, never the spec of a sweep.
 /// </summary>
-public sealed class ScriptedKill
+public sealed partial class ScriptedKill
 {
     /// <summary>
     /// Name of the environment variable. Its value is a text such as <c>device=silo/cpu1,update=7,phase=after_commit</c>. With
@@ -57,35 +57,28 @@ public sealed class ScriptedKill
     public required KillPhase Phase { get; init; }
 
     /// <summary>Ends the process with SIGKILL, or throws the configured error. Tests replace it.</summary>
-    internal Action End { get; set; } = Process.GetCurrentProcess().Kill;
+    internal Action End { get; set; } = null!;
 
     /// <exception cref="FormatException">The text doesn't have the format of <see cref="Variable"/>.</exception>
     public static ScriptedKill Parse(string text)
     {
-        var fields = Split(text) ?? [];
-        var error = fields.Remove("error", out var words) ? words : null;
-        return
-            fields.Count == 3
-            && fields.TryGetValue("device", out var device)
-            && long.TryParse(
-                fields.GetValueOrDefault("update"),
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out var update
-            )
-            && _phases.TryGetValue(fields.GetValueOrDefault("phase", ""), out var phase)
-            ? new ScriptedKill(text)
-            {
-                Device = device,
-                Update = update,
-                Phase = phase,
-                End = error is null
-                    ? Process.GetCurrentProcess().Kill
-                    : () => throw new InvalidOperationException(error),
-            }
-            : throw new FormatException(
+        var fields = Format().Match(text).Groups;
+        if (!_phases.TryGetValue(fields["phase"].Value, out var phase))
+        {
+            throw new FormatException(
                 $"{Variable}: invalid value '{text}'; expected device=<id, or silo/>,update=<n>,phase=<{string.Join('|', _phases.Keys)}>, optionally with error=<words>."
             );
+        }
+
+        return new ScriptedKill(text)
+        {
+            Device = fields["device"].Value,
+            Update = long.Parse(fields["update"].Value),
+            Phase = phase,
+            End = fields["error"].Success
+                ? () => throw new InvalidOperationException(fields["error"].Value)
+                : Process.GetCurrentProcess().Kill,
+        };
     }
 
     /// <returns>The fault that <see cref="Variable"/> describes. Null if the variable isn't set.</returns>
@@ -116,19 +109,8 @@ public sealed class ScriptedKill
         }
     }
 
-    /// <summary>Parses <c>name=value,name=value</c>. Null if the text is malformed or repeats a name.</summary>
-    private static Dictionary<string, string>? Split(string text)
-    {
-        var fields = new Dictionary<string, string>();
-        foreach (var field in text.Split(','))
-        {
-            var parts = field.Split('=', 2);
-            if (parts.Length != 2 || !fields.TryAdd(parts[0].Trim(), parts[1].Trim()))
-            {
-                return null;
-            }
-        }
-
-        return fields;
-    }
+    [GeneratedRegex(
+        @"\Adevice=(?<device>[^,]*),update=(?<update>[0-9]{1,18}),phase=(?<phase>\w+)(,error=(?<error>[^,]*))?\z"
+    )]
+    private static partial Regex Format();
 }
