@@ -181,7 +181,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be written: {e.Message}", e);
+            throw CheckpointException.CannotWrite(path, e);
         }
     }
 }

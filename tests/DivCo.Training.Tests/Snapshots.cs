@@ -28,7 +28,11 @@ internal static class Snapshots
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, checkpoints.Root));
         var (manifest, _) = CheckpointReader.ReadManifest(folder, trialHash, manifestSha256, anyName);
-        checkpoints.ReadTrial(folder, manifest);
+        if (manifest.Files.ContainsKey(CheckpointFolder.TrialFile))
+        {
+            CheckpointReader.VerifyFile(folder, CheckpointFolder.TrialFile, manifest);
+        }
+
         return CheckpointFolder.LoadWeights(folder, manifest) with
         {
             Moments = CheckpointReader.ReadTensors(folder, CheckpointReader.OptimizerFile, manifest),

@@ -12,6 +12,9 @@ public sealed class CheckpointException(CheckpointFault fault, string file, stri
 
     /// <summary>Reason, without the file's path.</summary>
     public string Reason { get; } = reason;
+
+    internal static CheckpointException CannotWrite(string file, Exception cause) =>
+        new(CheckpointFault.Storage, file, $"cannot be written: {cause.Message}", cause);
 }
 
 /// <summary>Kinds of checkpoint failures. Callers use them to decide what to do next.</summary>

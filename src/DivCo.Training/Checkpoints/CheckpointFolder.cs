@@ -68,31 +68,8 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         );
 
     /// <summary>Writes a checkpoint whose two files of tensors come from functions.</summary>
-    internal WrittenCheckpoint Write(int step, Action<Stream> weights, Action<Stream> moments, CheckpointFacts facts)
-    {
-        ArgumentOutOfRangeException.ThrowIfNegative(step);
-        string name = CheckpointName.Format(step, facts.Epoch);
-        string final = Path.Combine(Root, name);
-        try
-        {
-            DurableFiles.CreateFolder(Root);
-            using var unfinished = UnfinishedFolder.Create(Root, name);
-            (CheckpointManifest manifest, string manifestSha256) = WriteFiles(
-                unfinished.Path,
-                step,
-                weights,
-                moments,
-                facts
-            );
-            return unfinished.TryPublish(final)
-                ? new WrittenCheckpoint(name, final, manifestSha256, manifest)
-                : Existing(final, manifest);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CheckpointException(CheckpointFault.Storage, final, $"cannot be written: {e.Message}", e);
-        }
-    }
+    internal WrittenCheckpoint Write(int step, Action<Stream> weights, Action<Stream> moments, CheckpointFacts facts) =>
+        Publish(step, facts.Epoch, folder => WriteFiles(folder, step, weights, moments, facts));
 
     /// <summary>Adds the results of an evaluation to a checkpoint.</summary>
     /// <param name="testSha256">SHA-256 of the test images. Null if there were none.</param>
@@ -156,14 +133,12 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
 
         DurableFiles.CreateFolder(Root);
         using var unfinished = UnfinishedFolder.Create(Root, name);
-        try
-        {
-            foreach (string file in (string[])[WeightsFile, CheckpointReader.OptimizerFile, ManifestFile])
-            {
-                DurableFiles.Link(Path.Combine(checkpoint, file), Path.Combine(unfinished.Path, file));
-            }
-        }
-        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        string[] files = [WeightsFile, CheckpointReader.OptimizerFile, ManifestFile];
+        if (
+            !files.All(file =>
+                DurableFiles.TryLink(Path.Combine(checkpoint, file), Path.Combine(unfinished.Path, file))
+            )
+        )
         {
             return false;
         }
@@ -184,55 +159,40 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// </exception>
     public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
     {
-        string name = CheckpointName.Format(found.Manifest.Step, own.Epoch);
-        string final = Path.Combine(Root, name);
-        try
+        WrittenCheckpoint shared = Publish(found.Manifest.Step, own.Epoch, LinkFiles);
+        shared = found.Samples is { } samples ? AddSampleMetrics(shared, samples.Metrics) : shared;
+        return found.Evaluation is { } figures
+            ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256)
+            : shared;
+
+        CheckpointManifest LinkFiles(string folder)
         {
-            DurableFiles.CreateFolder(Root);
-            using var unfinished = UnfinishedFolder.Create(Root, name);
             var files = new SortedDictionary<string, CheckpointFile>(
                 found.Manifest.Files.ToDictionary(),
                 StringComparer.Ordinal
             );
-            foreach (string file in found.Manifest.Files.Keys.Where(file => file != CheckpointReader.TrialFile))
+            foreach (string file in files.Keys.Where(file => file != TrialFile))
             {
-                DurableFiles.Link(Path.Combine(other.PathOf(found.Name), file), Path.Combine(unfinished.Path, file));
-                CheckpointReader.VerifyFile(unfinished.Path, file, found.Manifest);
+                if (!DurableFiles.TryLink(Path.Combine(other.PathOf(found.Name), file), Path.Combine(folder, file)))
+                {
+                    throw new CheckpointException(CheckpointFault.Missing, found.Path, "was deleted meanwhile");
+                }
+
+                CheckpointReader.VerifyFile(folder, file, found.Manifest);
             }
 
-            files[CheckpointReader.TrialFile] = DurableFiles.Write(
-                Path.Combine(unfinished.Path, CheckpointReader.TrialFile),
-                file => file.Write(Encoding.UTF8.GetBytes(own.Trial ?? ""))
+            files[TrialFile] = DurableFiles.Write(
+                Path.Combine(folder, TrialFile),
+                Encoding.UTF8.GetBytes(own.Trial ?? "")
             );
-            CheckpointManifest manifest = (
-                found.Manifest with
-                {
-                    TrialId = own.TrialId,
-                    TrialHash = own.TrialHash,
-                    Epoch = own.Epoch,
-                    Files = files,
-                    WrittenAt = (clock ?? TimeProvider.System).GetUtcNow(),
-                }
-            ).WithContentHash();
-            CheckpointFile written = DurableFiles.Write(
-                Path.Combine(unfinished.Path, CheckpointReader.ManifestFile),
-                file => file.Write(manifest.Encode())
-            );
-            WrittenCheckpoint shared = unfinished.TryPublish(final)
-                ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
-                : Existing(final, manifest);
-            shared = found.Samples is { } samples ? AddSampleMetrics(shared, samples.Metrics) : shared;
-            return found.Evaluation is { } figures
-                ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256)
-                : shared;
-        }
-        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
-        {
-            throw new CheckpointException(CheckpointFault.Missing, found.Path, "was deleted meanwhile", e);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CheckpointException(CheckpointFault.Storage, final, $"cannot be written: {e.Message}", e);
+            return found.Manifest with
+            {
+                TrialId = own.TrialId,
+                TrialHash = own.TrialHash,
+                Epoch = own.Epoch,
+                Files = files,
+                WrittenAt = (clock ?? TimeProvider.System).GetUtcNow(),
+            };
         }
     }
 
@@ -283,34 +243,20 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
     /// The checkpoint is missing, damaged or not the expected one. The message names the file and the reason.
     /// </exception>
     public CheckpointManifest ReadManifest(string path, string trialHash) =>
-        CheckpointReader.ReadManifest(PathOf(path), trialHash, manifestSha256: null).Manifest;
+        CheckpointReader.ReadManifest(PathOf(path), trialHash).Manifest;
 
     /// <summary>Finds a checkpoint and its metrics, with the same checks as <see cref="ReadManifest"/>. Without a hash, any trial's is accepted.</summary>
     /// <inheritdoc cref="ReadManifest"/>
     public WrittenCheckpoint Find(string path, string? trialHash)
     {
         string folder = PathOf(path);
-        (CheckpointManifest manifest, string sha256) = CheckpointReader.ReadManifest(
-            folder,
-            trialHash,
-            manifestSha256: null
-        );
+        (CheckpointManifest manifest, string sha256) = CheckpointReader.ReadManifest(folder, trialHash);
         return new WrittenCheckpoint(Path.GetFileName(folder), folder, sha256, manifest)
         {
             Samples = CheckpointEvaluation.Read(folder, sha256, CheckpointEvaluation.SamplesFileName),
             Evaluation = CheckpointEvaluation.Read(folder, sha256),
         };
     }
-
-    /// <summary>
-    /// Reads and verifies <c>trial.json</c> of a checkpoint, which has all settings of the trial. Null if an early release wrote the checkpoint
-    /// without this file.
-    /// </summary>
-    /// <param name="path">A full path, or a name in this folder.</param>
-    /// <param name="manifest">Manifest of the checkpoint.</param>
-    /// <exception cref="CheckpointException">The file is missing or damaged. The message names the file and the reason.</exception>
-    public string? ReadTrial(string path, CheckpointManifest manifest) =>
-        CheckpointReader.ReadTrial(PathOf(path), manifest);
 
     /// <summary>Deletes unfinished checkpoints of killed processes. Keeps checkpoints that another process is still writing.</summary>
     public void RemoveUnfinished()
@@ -327,7 +273,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         try
         {
             Deletion.Delete(new WorkingFile(path + ".next")); // left by a failed attempt
-            DurableFiles.Write(path + ".next", file => file.Write(results.Encode()));
+            DurableFiles.Write(path + ".next", results.Encode());
             File.Move(path + ".next", path, overwrite: true);
         }
         catch (DirectoryNotFoundException)
@@ -336,13 +282,36 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new CheckpointException(CheckpointFault.Storage, path, $"cannot be written: {e.Message}", e);
+            throw CheckpointException.CannotWrite(path, e);
         }
     }
 
     private string PathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, Root));
 
-    private (CheckpointManifest Manifest, string Sha256) WriteFiles(
+    /// <summary>Creates a checkpoint under a temporary name, with the manifest as the last file, and then renames it.</summary>
+    /// <param name="fill">Puts the other files into a folder, and returns their manifest.</param>
+    private WrittenCheckpoint Publish(int step, uint epoch, Func<string, CheckpointManifest> fill)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(step);
+        string name = CheckpointName.Format(step, epoch);
+        string final = Path.Combine(Root, name);
+        try
+        {
+            DurableFiles.CreateFolder(Root);
+            using var unfinished = UnfinishedFolder.Create(Root, name);
+            CheckpointManifest manifest = fill(unfinished.Path).WithContentHash();
+            CheckpointFile written = DurableFiles.Write(Path.Combine(unfinished.Path, ManifestFile), manifest.Encode());
+            return unfinished.TryPublish(final)
+                ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
+                : Existing(final, manifest);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw CheckpointException.CannotWrite(final, e);
+        }
+    }
+
+    private CheckpointManifest WriteFiles(
         string folder,
         int step,
         Action<Stream> writeWeights,
@@ -350,30 +319,27 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         CheckpointFacts facts
     )
     {
-        CheckpointFile weights = DurableFiles.Write(Path.Combine(folder, CheckpointReader.WeightsFile), writeWeights);
+        CheckpointFile weights = DurableFiles.Write(Path.Combine(folder, WeightsFile), writeWeights);
         CheckpointFile optimizer = DurableFiles.Write(
             Path.Combine(folder, CheckpointReader.OptimizerFile),
             writeMoments
         );
         var files = new SortedDictionary<string, CheckpointFile>(StringComparer.Ordinal)
         {
-            [CheckpointReader.WeightsFile] = weights,
+            [WeightsFile] = weights,
             [CheckpointReader.OptimizerFile] = optimizer,
         };
         if (facts.Trial is { } trial)
         {
-            files[CheckpointReader.TrialFile] = DurableFiles.Write(
-                Path.Combine(folder, CheckpointReader.TrialFile),
-                file => file.Write(Encoding.UTF8.GetBytes(trial))
-            );
+            files[TrialFile] = DurableFiles.Write(Path.Combine(folder, TrialFile), Encoding.UTF8.GetBytes(trial));
         }
 
         foreach (var (name, bytes) in facts.Networks ?? new Dictionary<string, ReadOnlyMemory<byte>>())
         {
-            files[name] = DurableFiles.Write(Path.Combine(folder, name), file => file.Write(bytes.Span));
+            files[name] = DurableFiles.Write(Path.Combine(folder, name), bytes);
         }
 
-        CheckpointManifest manifest = new CheckpointManifest(
+        return new CheckpointManifest(
             CheckpointManifest.CurrentFormatVersion,
             facts.TrialId,
             facts.TrialHash,
@@ -397,33 +363,24 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null)
         )
         {
             LabelVectors = facts.LabelVectors,
-        }.WithContentHash();
-        CheckpointFile written = DurableFiles.Write(Path.Combine(folder, CheckpointReader.ManifestFile), file =>
-            file.Write(manifest.Encode())
-        );
-        return (manifest, written.Sha256);
+        };
     }
 
     private WrittenCheckpoint Existing(string final, CheckpointManifest wanted)
     {
         try
         {
-            (CheckpointManifest existing, string sha256) = CheckpointReader.ReadManifest(
-                final,
-                wanted.TrialHash,
-                manifestSha256: null
-            );
-            Verify(final, wanted.TrialHash, sha256);
-            if (existing.StateSha256 == wanted.StateSha256)
+            WrittenCheckpoint existing = FindIntact(final, wanted.TrialHash);
+            if (existing.Manifest.StateSha256 == wanted.StateSha256)
             {
                 DurableFiles.Flush(Root);
-                return new WrittenCheckpoint(Path.GetFileName(final), final, sha256, existing);
+                return existing with { Samples = null, Evaluation = null };
             }
 
             throw new CheckpointException(
                 CheckpointFault.Conflict,
                 final,
-                $"exists with state_sha256 {existing.StateSha256}, but the new state has {wanted.StateSha256}; checkpoints are never overwritten"
+                $"exists with state_sha256 {existing.Manifest.StateSha256}, but the new state has {wanted.StateSha256}; checkpoints are never overwritten"
             );
         }
         catch (CheckpointException e)

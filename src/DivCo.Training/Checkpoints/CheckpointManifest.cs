@@ -275,25 +275,17 @@ public sealed record TrainingSnapshot(
     {
         get
         {
-            var names = Weights.Select(tensor => tensor.Name).ToHashSet();
-            var averages = Weights.Where(IsAverage).ToDictionary(tensor => tensor.Name[..^AverageSuffix.Length]);
+            var byName = Weights.ToDictionary(tensor => tensor.Name);
+            var averages = byName.Keys.Select(name => name + AverageSuffix).ToHashSet();
             return
             [
-                .. Weights
-                    .Where(tensor => !IsAverage(tensor))
-                    .Select(tensor =>
-                        averages.TryGetValue(tensor.Name, out var average)
-                            ? average with
-                            {
-                                Name = tensor.Name,
-                            }
-                            : tensor
-                    ),
+                .. from tensor in Weights
+                where !averages.Contains(tensor.Name)
+                select byName.GetValueOrDefault(tensor.Name + AverageSuffix, tensor) with
+                {
+                    Name = tensor.Name,
+                },
             ];
-
-            bool IsAverage(TensorRecord tensor) =>
-                tensor.Name.EndsWith(AverageSuffix, StringComparison.Ordinal)
-                && names.Contains(tensor.Name[..^AverageSuffix.Length]);
         }
     }
 }

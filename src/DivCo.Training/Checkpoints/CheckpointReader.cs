@@ -1,5 +1,4 @@
-using System.Security.Cryptography;
-using System.Text;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -13,14 +12,13 @@ internal static class CheckpointReader
     public const string NetworkSuffix = ".pt2";
 
     private const int MaxManifestBytes = 1 << 20;
-    private const int MaxTrialBytes = 1 << 20;
 
     /// <summary>Reads the manifest and checks it against the folder's name, the trial and, if given, the expected hash.</summary>
     /// <param name="anyName">True to accept a copy with a custom folder name.</param>
     public static (CheckpointManifest Manifest, string Sha256) ReadManifest(
         string folder,
         string? trialHash,
-        string? manifestSha256,
+        string? manifestSha256 = null,
         bool anyName = false
     )
     {
@@ -49,20 +47,22 @@ internal static class CheckpointReader
 
             byte[] bytes = new byte[length];
             file.ReadExactly(bytes);
-            return CheckpointManifest.Decode(bytes);
+            var decoded = CheckpointManifest.Decode(bytes);
+            return FindDamage(decoded) is { } damage ? throw new InvalidDataException(damage) : decoded;
         });
-
-        if (manifestSha256 is not null && sha256 != manifestSha256)
+        var mismatch = manifest switch
         {
-            throw new CheckpointException(
-                CheckpointFault.Foreign,
-                path,
-                $"has SHA-256 {sha256}, but {manifestSha256} was recorded for this checkpoint"
-            );
-        }
-
-        CheckFacts(path, manifest, isNamed ? (step, epoch) : null, trialHash);
-        return (manifest, sha256);
+            _ when manifestSha256 is not null && sha256 != manifestSha256 =>
+                $"has SHA-256 {sha256}, but {manifestSha256} was recorded for this checkpoint",
+            _ when isNamed && (step, epoch) != (manifest.Step, manifest.Epoch) =>
+                $"is of step {manifest.Step}, epoch {manifest.Epoch}, which doesn't match the folder's name",
+            _ when trialHash is not null && manifest.TrialHash != trialHash =>
+                $"is of another trial ({manifest.TrialId}, trial_hash {manifest.TrialHash}, not {trialHash})",
+            _ => null,
+        };
+        return mismatch is null
+            ? (manifest, sha256)
+            : throw new CheckpointException(CheckpointFault.Foreign, path, mismatch);
     }
 
     /// <summary>Verifies the size and hash of a file without parsing it.</summary>
@@ -102,20 +102,6 @@ internal static class CheckpointReader
     /// <summary>Reads the tensors of a file, and verifies its hash in the same pass.</summary>
     public static IReadOnlyList<TensorRecord> ReadTensors(string folder, string name, CheckpointManifest manifest) =>
         ReadFile(folder, name, manifest, Safetensors.Read);
-
-    /// <summary>Reads the text of <see cref="TrialFile"/>. Null if the checkpoint has none.</summary>
-    public static string? ReadTrial(string folder, CheckpointManifest manifest) =>
-        !manifest.Files.ContainsKey(TrialFile) ? null : ReadFile(folder, TrialFile, manifest, (file, length) =>
-            {
-                if (length > MaxTrialBytes)
-                {
-                    throw new InvalidDataException($"has {length} bytes; at most {MaxTrialBytes} are allowed");
-                }
-
-                byte[] bytes = new byte[length];
-                file.ReadExactly(bytes);
-                return Encoding.UTF8.GetString(bytes);
-            });
 
     private static T ReadFile<T>(string folder, string name, CheckpointManifest manifest, Func<Stream, long, T> read)
     {
@@ -171,61 +157,23 @@ internal static class CheckpointReader
     }
 
     private static bool IsNetwork(string name) =>
-        name.Length == (2 * SHA256.HashSizeInBytes) + NetworkSuffix.Length
-        && name.EndsWith(NetworkSuffix, StringComparison.Ordinal)
-        && name[..(2 * SHA256.HashSizeInBytes)].All(char.IsAsciiHexDigitLower);
+        name.EndsWith(NetworkSuffix, StringComparison.Ordinal) && NetworkFields.IsHash(name[..^NetworkSuffix.Length]);
 
-    private static void CheckFacts(
-        string path,
-        CheckpointManifest manifest,
-        (int Step, uint Epoch)? name,
-        string? trialHash
-    )
+    /// <summary>Returns the reason why a manifest contradicts itself. Null if it doesn't.</summary>
+    private static string? FindDamage(CheckpointManifest manifest)
     {
-        int known = (manifest.Files.ContainsKey(TrialFile) ? 3 : 2) + manifest.Files.Keys.Count(IsNetwork);
         if (
-            manifest.Files.Count != known
-            || !manifest.Files.ContainsKey(WeightsFile)
-            || !manifest.Files.ContainsKey(OptimizerFile)
+            !manifest.Files.TryGetValue(WeightsFile, out var weights)
+            || !manifest.Files.TryGetValue(OptimizerFile, out var optimizer)
+            || !manifest.Files.Keys.All(name => name is WeightsFile or OptimizerFile or TrialFile || IsNetwork(name))
         )
         {
-            throw new CheckpointException(
-                CheckpointFault.Damaged,
-                path,
-                $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile} and exported networks"
-            );
+            return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile} and exported networks";
         }
 
-        string weights = manifest.Files[WeightsFile].Sha256;
-        if (
-            manifest.WeightsSha256 != weights
-            || manifest.StateSha256
-                != CheckpointManifest.StateHash(weights, manifest.Files[OptimizerFile].Sha256, manifest.Step)
-        )
-        {
-            throw new CheckpointException(
-                CheckpointFault.Damaged,
-                path,
-                "weights_sha256 or state_sha256 doesn't match the files and the step"
-            );
-        }
-
-        if (name is { } named && named != (manifest.Step, manifest.Epoch))
-        {
-            throw new CheckpointException(
-                CheckpointFault.Foreign,
-                path,
-                $"is of step {manifest.Step}, epoch {manifest.Epoch}, which doesn't match the folder's name"
-            );
-        }
-
-        if (trialHash is not null && manifest.TrialHash != trialHash)
-        {
-            throw new CheckpointException(
-                CheckpointFault.Foreign,
-                path,
-                $"is of another trial ({manifest.TrialId}, trial_hash {manifest.TrialHash}, not {trialHash})"
-            );
-        }
+        var state = CheckpointManifest.StateHash(weights.Sha256, optimizer.Sha256, manifest.Step);
+        return (manifest.WeightsSha256, manifest.StateSha256) == (weights.Sha256, state)
+            ? null
+            : "weights_sha256 or state_sha256 doesn't match the files and the step";
     }
 }

@@ -1,5 +1,5 @@
-using System.ComponentModel;
 using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -31,21 +31,33 @@ internal static partial class DurableFiles
         return new CheckpointFile(hashing.Sha256, file.Length);
     }
 
+    /// <inheritdoc cref="Write(string, Action{Stream})"/>
+    public static CheckpointFile Write(string path, ReadOnlyMemory<byte> bytes) =>
+        Write(path, file => file.Write(bytes.Span));
+
     /// <summary>Creates a file that must not exist yet. It stays locked while it's open.</summary>
     public static FileStream Create(string path, FileOptions options) =>
         new(path, FileMode.CreateNew, FileAccess.Write, FileShare.None, BufferBytes, options);
 
     /// <summary>Creates a hard link to a file that never changes. Copies the file if hard links aren't possible.</summary>
-    /// <exception cref="IOException">The file is missing, or there is no space for a copy.</exception>
-    public static void Link(string path, string name)
+    /// <returns>False if the file is missing.</returns>
+    /// <exception cref="IOException">There is no space for a copy.</exception>
+    public static bool TryLink(string path, string name)
     {
-        if (HardLink(path, name) == 0)
+        try
         {
-            return;
-        }
+            if (HardLink(path, name) != 0)
+            {
+                using FileStream file = File.OpenRead(path);
+                Write(name, file.CopyTo);
+            }
 
-        using FileStream file = File.OpenRead(path);
-        Write(name, file.CopyTo);
+            return true;
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return false;
+        }
     }
 
     /// <summary>Creates <paramref name="folder"/> and its missing parents, and flushes them to disk.</summary>
@@ -68,28 +80,11 @@ internal static partial class DurableFiles
     public static void Flush(string folder)
     {
         int descriptor = Open(folder, ReadOnlyFolder);
-        if (descriptor < 0)
+        using var opened = new SafeFileHandle(descriptor, ownsHandle: descriptor >= 0);
+        if (descriptor < 0 || Synchronise(descriptor) != 0)
         {
-            throw Failed("open");
+            throw new IOException($"The folder can't be flushed: {Marshal.GetLastPInvokeErrorMessage()}");
         }
-
-        try
-        {
-            if (Synchronise(descriptor) != 0)
-            {
-                throw Failed("fsync");
-            }
-        }
-        finally
-        {
-            _ = Close(descriptor);
-        }
-    }
-
-    private static IOException Failed(string call)
-    {
-        int error = Marshal.GetLastPInvokeError();
-        return new IOException($"{call} of the folder failed: {new Win32Exception(error).Message}", error);
     }
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
@@ -103,7 +98,4 @@ internal static partial class DurableFiles
 
     [LibraryImport("libc", EntryPoint = "sync_file_range")]
     private static partial int SynchroniseRange(SafeHandle file, long offset, long length, uint flags);
-
-    [LibraryImport("libc", EntryPoint = "close")]
-    private static partial int Close(int descriptor);
 }

@@ -34,7 +34,7 @@ public sealed class CheckpointFolderTests : IDisposable
         Assert.Equal(4, Directory.GetFileSystemEntries(written.Path).Length);
         Assert.Equal(
             (Samples.Trial, "hash-of-the-data"),
-            (_checkpoints.ReadTrial(written.Name, manifest), manifest.DatasetSha256)
+            (File.ReadAllText(Path.Combine(written.Path, "trial.json")), manifest.DatasetSha256)
         );
     }
 
@@ -88,7 +88,7 @@ public sealed class CheckpointFolderTests : IDisposable
             File.ReadAllText(Path.Combine(written.Path, "manifest.json")),
             StringComparison.Ordinal
         );
-        Assert.Null(_checkpoints.ReadTrial(written.Name, _checkpoints.Verify(written.Name, Samples.TrialHash)));
+        Assert.DoesNotContain("trial.json", _checkpoints.Verify(written.Name, Samples.TrialHash).Files.Keys);
         Samples.AssertSame(Samples.Snapshot(200), _checkpoints.Load(written.Name, Samples.TrialHash));
     }
 
@@ -177,7 +177,7 @@ public sealed class CheckpointFolderTests : IDisposable
             Samples.AssertSame(Samples.Snapshot(200), left.Load(found.Name, hash));
             Assert.Equal((0.5, "test"), (found.Metrics["recall"], found.Evaluation!.TestSha256));
             Assert.Equal(deletesFirst ? "later/0" : "sweep/3", found.Manifest.TrialId);
-            Assert.Equal(deletesFirst ? "{}" : Samples.Trial, left.ReadTrial(found.Name, found.Manifest));
+            Assert.Equal(deletesFirst ? "{}" : Samples.Trial, File.ReadAllText(Path.Combine(found.Path, "trial.json")));
         }
     }
 
