@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
@@ -19,7 +18,7 @@ public sealed record StepReport(int Step, IReadOnlyDictionary<string, double> Me
 /// <summary>
 /// The latest losses and reports of a trial. A worker that sends its training state to another worker also sends these losses and reports, because
 /// the receiver needs them if it becomes rank 0. Losses and reports don't affect the training, so the hash by which workers compare their states
-/// doesn't include them. Encoding: length of the JSON text (4 bytes, little-endian), the text, and its SHA-256 (32 bytes).
+/// doesn't include them. Encoding: the JSON text, and its SHA-256 (32 bytes).
 /// </summary>
 /// <param name="Losses">The latest losses of each update within a step, by metric name.</param>
 /// <param name="Reports">The reports, oldest first.</param>
@@ -33,7 +32,7 @@ internal sealed record LatestLosses(
 )
 {
     /// <summary>Size of the encoding without the JSON text.</summary>
-    public const int MinBytes = sizeof(int) + SHA256.HashSizeInBytes;
+    public const int MinBytes = SHA256.HashSizeInBytes;
 
     /// <summary>Maximum size of the encoding. It limits the memory that a receiver allocates if the length arrives damaged.</summary>
     public const int MaxBytes = 1 << 20;
@@ -46,24 +45,17 @@ internal sealed record LatestLosses(
     public byte[] Encode()
     {
         var json = JsonSerializer.SerializeToUtf8Bytes(this, _options);
-        var bytes = new byte[MinBytes + json.Length];
-        BinaryPrimitives.WriteInt32LittleEndian(bytes, json.Length);
-        json.CopyTo(bytes, sizeof(int));
-        SHA256.HashData(json, bytes.AsSpan(sizeof(int) + json.Length));
-        return bytes;
+        return [.. json, .. SHA256.HashData(json)];
     }
 
     /// <exception cref="InvalidDataException">The bytes weren't created by <see cref="Encode"/>, or were damaged.</exception>
     public static LatestLosses Decode(ReadOnlySpan<byte> bytes)
     {
-        var json = bytes[sizeof(int)..^SHA256.HashSizeInBytes];
-        if (
-            BinaryPrimitives.ReadInt32LittleEndian(bytes) != json.Length
-            || !SHA256.HashData(json).AsSpan().SequenceEqual(bytes[^SHA256.HashSizeInBytes..])
-        )
+        var json = bytes[..^MinBytes];
+        if (!bytes.EndsWith(SHA256.HashData(json)))
         {
             throw new InvalidDataException(
-                "The losses sent with the state don't match their length or SHA-256: they were damaged in transit."
+                "The losses sent with the state don't match their SHA-256: they were damaged in transit."
             );
         }
 
@@ -142,37 +134,4 @@ internal sealed class StepMetrics(
 
     /// <summary>Restarts the measurement of the speed with the next step.</summary>
     public void RestartPace() => (_elapsed, _steps) = (0, 0);
-}
-
-/// <summary>
-/// The newest reports of a trial. Every rank keeps them and sends them with the state. If rank 0 dies before it has delivered all reports, the next
-/// rank 0 delivers them again.
-/// </summary>
-internal sealed class RecentReports
-{
-    /// <summary>Maximum number of reports. If rank 0 is replaced while more reports are undelivered, the oldest are lost.</summary>
-    public const int Capacity = 256;
-
-    private readonly Queue<StepReport> _reports = new();
-
-    /// <summary>All reports, oldest first.</summary>
-    public IReadOnlyList<StepReport> All => [.. _reports];
-
-    public void Add(StepReport report)
-    {
-        _reports.Enqueue(report);
-        if (_reports.Count > Capacity)
-        {
-            _reports.Dequeue();
-        }
-    }
-
-    public void Replace(IEnumerable<StepReport> reports)
-    {
-        _reports.Clear();
-        foreach (var report in reports.TakeLast(Capacity))
-        {
-            _reports.Enqueue(report);
-        }
-    }
 }

@@ -130,7 +130,7 @@ public static class TrainingLoop
             if (isReport || hasDiverged)
             {
                 var report = new StepReport(state.Step, metrics.Latest);
-                run.Replica.Recent.Add(report);
+                run.Replica.AddReport(report);
                 metrics.RestartPace();
                 if (isFirst)
                 {

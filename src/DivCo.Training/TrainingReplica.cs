@@ -18,6 +18,9 @@ namespace DivCo.Training;
 /// </remarks>
 public sealed class TrainingReplica : IDisposable
 {
+    /// <summary>Maximum number of <see cref="RecentReports"/>. If rank 0 is replaced while more reports are undelivered, the oldest are lost.</summary>
+    private const int MaxReports = 256;
+
     private readonly TrainingState _state;
     private ReplicaEvaluation? _evaluation;
     private CheckpointResults? _results;
@@ -58,9 +61,10 @@ public sealed class TrainingReplica : IDisposable
     public long StateBytes => _state.Canonical.Bytes + Latest.Encode().Length;
 
     /// <summary>
-    /// The trial's last reports before the current state, oldest first. Every rank keeps them, not only rank 0. Loading a checkpoint clears them.
+    /// The trial's last reports before the current state, oldest first. Every rank keeps them and sends them with the state, so the next
+    /// rank 0 can deliver them again. Loading a checkpoint clears them.
     /// </summary>
-    public IReadOnlyList<StepReport> RecentReports => Recent.All;
+    public IReadOnlyList<StepReport> RecentReports { get; private set; } = [];
 
     internal TrainingState State
     {
@@ -75,9 +79,7 @@ public sealed class TrainingReplica : IDisposable
         }
     }
 
-    internal RecentReports Recent { get; } = new();
-
-    private LatestLosses Latest => new(_state.Losses, Recent.All, IsInexact);
+    private LatestLosses Latest => new(_state.Losses, RecentReports, IsInexact);
 
     /// <summary>
     /// True if the trial resumed from a checkpoint of a release or hardware class whose results differ in the last bits. If so, training from the
@@ -120,7 +122,7 @@ public sealed class TrainingReplica : IDisposable
             manifest.Inexact == true
             || !manifest.HasCurrentArithmetic
             || manifest.HardwareClass != Device.HardwareClass;
-        Recent.Replace([]);
+        RecentReports = [];
         return CheckpointManifest.StateHash(
             manifest.WeightsSha256,
             manifest.Files[CheckpointReader.OptimizerFile].Sha256,
@@ -128,13 +130,15 @@ public sealed class TrainingReplica : IDisposable
         );
     }
 
+    internal void AddReport(StepReport report) => RecentReports = [.. RecentReports.TakeLast(MaxReports - 1), report];
+
     /// <summary>Resets the replica to the start of the trial.</summary>
     public void Reset()
     {
         TorchRuntime.EnterThread();
         _state.Reset(Config.Seed);
         (_isFilled, _loadedUpdates, IsInexact) = (true, -1, false);
-        Recent.Replace([]);
+        RecentReports = [];
     }
 
     /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
@@ -193,7 +197,7 @@ public sealed class TrainingReplica : IDisposable
             abort.ThrowIfCancellationRequested();
         });
         _state.SetProgress(updates, latest.Losses);
-        Recent.Replace(latest.Reports);
+        RecentReports = latest.Reports;
         (_loadedUpdates, IsInexact) = (-1, latest.IsInexact);
     }
 
