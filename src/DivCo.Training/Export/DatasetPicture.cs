@@ -13,104 +13,64 @@ public static class DatasetPicture
     /// <param name="seed">The trial's seed, which determines how images are cropped and mirrored.</param>
     public static byte[] EncodePng(Dataset dataset, ulong seed)
     {
-        var varied = new AugmentationStream(seed);
-        var rows = dataset switch
-        {
-            LabelledImages labelled => Classes(labelled, varied),
-            ImagePairs pairs => Pairs(pairs, varied),
-            ImageDomains domains => Domains(domains, varied),
-            _ => throw new ArgumentException($"data set {dataset.Name} has no images to show", nameof(dataset)),
-        };
-        return SampleGrid.EncodePng(
-            [.. rows.SelectMany(row => row.Images).SelectMany(image => image)],
-            rows.Count,
-            Columns,
-            SampleGrid.CountColours(dataset),
-            FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize),
-            rows.Select(row => row.Name)
-        );
-    }
-
-    private static List<(string Name, float[][] Images)> Classes(LabelledImages images, AugmentationStream varied)
-    {
-        var shown = Enumerable.Range(0, Math.Min(images.Conditions, MostRows)).Select(_ => new List<int>()).ToList();
-        for (var i = 0; i < images.Count; i++)
-        {
-            var label = images.Label(i);
-            if (label < shown.Count && shown[label].Count < Columns)
-            {
-                shown[label].Add(i);
-            }
-        }
-
-        return
-        [
-            .. shown.Select(
-                (some, label) =>
-                    (
-                        SampleGrid.Label(images.NameOf(label), label),
-                        Row(images, some.Count, (i, image) => images.CopyImage(some[i], varied.Draw(0, i), image))
-                    )
-            ),
-        ];
-    }
-
-    private static List<(string Name, float[][] Images)> Pairs(ImagePairs pairs, AugmentationStream varied)
-    {
-        var other = new float[Math.Max(pairs.InputLength, pairs.ImageLength)];
-        return
-        [
-            (
-                "input",
-                Row(
-                    pairs,
-                    pairs.Count,
-                    (i, image) => pairs.CopyPair(i, varied.Draw(0, i), image, Rest(pairs.ImageLength)),
-                    pairs.InputChannels
-                )
-            ),
-            (
-                "target",
-                Row(pairs, pairs.Count, (i, image) =>
-                    pairs.CopyPair(i, varied.Draw(0, i), Rest(pairs.InputLength), image)
-                )
-            ),
-        ];
-
-        Span<float> Rest(int length) => other.AsSpan(0, length);
-    }
-
-    private static List<(string Name, float[][] Images)> Domains(ImageDomains domains, AugmentationStream varied) =>
-        [
-            (
-                domains.DomainNames[0],
-                Row(domains, domains.CountA, (i, image) => domains.CopyA(i, varied.Draw(0, i), image))
-            ),
-            (
-                domains.DomainNames[1],
-                Row(domains, domains.CountB, (i, image) => domains.CopyB(i, varied.Draw(0, i, side: 1), image))
-            ),
-        ];
-
-    /// <param name="channels">Channels of the copied images. Null for those of the data set.</param>
-    private static float[][] Row(Dataset dataset, int count, Action<int, float[]> copy, int? channels = null)
-    {
         var (size, colours) = (
             FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize),
             SampleGrid.CountColours(dataset)
         );
-        var image = new float[(channels ?? dataset.Channels) * dataset.ImageSize.Pixels];
-        var row = Enumerable.Repeat(Enumerable.Repeat(Empty, colours * size.Pixels).ToArray(), Columns).ToArray();
-        for (var i = 0; i < Math.Min(count, Columns); i++)
+        var rows = ListRows(dataset, new AugmentationStream(seed));
+        var cells = new float[rows.Length * Columns * colours * size.Pixels];
+        Array.Fill(cells, Empty);
+        foreach (var (number, row) in rows.Index())
         {
-            copy(i, image);
-            row[i] = SampleGrid.ToVisible(
-                AreaResize.Apply(image, dataset.ImageSize, size),
-                channels ?? dataset.Channels,
-                colours
-            );
+            var image = new float[row.Channels * dataset.ImageSize.Pixels];
+            for (var i = 0; i < Math.Min(row.Count, Columns); i++)
+            {
+                row.Copy(i, image);
+                var cell = SampleGrid.ToVisible(
+                    AreaResize.Apply(image, dataset.ImageSize, size),
+                    row.Channels,
+                    colours
+                );
+                cell.CopyTo(cells, ((number * Columns) + i) * cell.Length);
+            }
         }
 
-        return row;
+        return SampleGrid.EncodePng(cells, rows.Length, Columns, colours, size, rows.Select(row => row.Name));
     }
+
+    private static Row[] ListRows(Dataset dataset, AugmentationStream varied) =>
+        dataset switch
+        {
+            LabelledImages images =>
+            [
+                .. from label in Enumerable.Range(0, Math.Min(images.Conditions, MostRows))
+                let some = images.FindImages(label, least: 0)
+                let name = SampleGrid.Label(images.NameOf(label), label)
+                select new Row(name, some.Length, images.Channels, (i, image) =>
+                    images.CopyImage(some[i], varied.Draw(0, i), image)
+                ),
+            ],
+            ImagePairs pairs =>
+            [
+                new("input", pairs.Count, pairs.InputChannels, (i, image) =>
+                    pairs.CopyPair(i, varied.Draw(0, i), image, new float[pairs.ImageLength])
+                ),
+                new("target", pairs.Count, pairs.Channels, (i, image) =>
+                    pairs.CopyPair(i, varied.Draw(0, i), new float[pairs.InputLength], image)
+                ),
+            ],
+            ImageDomains domains =>
+            [
+                new(domains.DomainNames[0], domains.CountA, domains.Channels, (i, image) =>
+                    domains.CopyA(i, varied.Draw(0, i), image)
+                ),
+                new(domains.DomainNames[1], domains.CountB, domains.Channels, (i, image) =>
+                    domains.CopyB(i, varied.Draw(0, i, side: 1), image)
+                ),
+            ],
+            _ => throw new ArgumentException($"data set {dataset.Name} has no images to show", nameof(dataset)),
+        };
+
+    /// <param name="Copy">Copies an image of the row, given its position.</param>
+    private sealed record Row(string Name, int Count, int Channels, Action<int, float[]> Copy);
 }

@@ -149,7 +149,6 @@ public static class SampleGrid
             throw new ArgumentOutOfRangeException(nameof(channels), channels, "images must have 1 or 3 channels");
         }
 
-        int scale = ScaleOf(size);
         var cell = CellOf(size);
         if (Math.Max((long)rows * cell.Height, ((long)columns * cell.Width) + names.Width) + Gutter > MaxSide)
         {
@@ -174,7 +173,7 @@ public static class SampleGrid
         );
         var bitmap = new SKBitmap(info);
         using SKPixmap pixels = bitmap.PeekPixels();
-        Paint(images, columns, channels, size, scale, names, pixels);
+        Paint(images, columns, channels, size, names, pixels);
         return bitmap;
     }
 
@@ -193,75 +192,40 @@ public static class SampleGrid
         int columns,
         int channels,
         ImageSize size,
-        int scale,
         RowNames names,
         SKPixmap pixels
     )
     {
         Span<byte> picture = pixels.GetPixelSpan();
         picture.Fill(GutterLevel);
-        var cell = CellOf(size);
-        int bytes = pixels.BytesPerPixel;
-        for (int top = Gutter; top < pixels.Height; top += cell.Height)
+        var (cell, scale, bytes, stride) = (CellOf(size), ScaleOf(size), pixels.BytesPerPixel, pixels.RowBytes);
+        for (int image = 0; image < images.Length / channels / size.Pixels; image++)
         {
-            if (names.Width > 0)
+            var (row, column) = Math.DivRem(image, columns);
+            var (left, top) = (names.Width + Gutter + (column * cell.Width), Gutter + (row * cell.Height));
+            if (column == 0 && names.Width > 0)
             {
-                names.Write(top / cell.Height, picture, pixels.RowBytes, bytes, top + (cell.Height / 2));
+                names.Write(row, picture, stride, bytes, top + (cell.Height / 2));
             }
 
-            for (int row = 0; row < size.Height; row++)
+            for (int y = 0; y < size.Height; y++)
             {
-                Span<byte> line = picture.Slice((top + (row * scale)) * pixels.RowBytes, pixels.RowBytes);
-                for (int column = 0; column < columns; column++)
+                int start = ((top + (y * scale)) * stride) + (left * bytes);
+                Span<byte> line = picture.Slice(start, size.Width * scale * bytes);
+                line.Fill(byte.MaxValue); // opaque
+                for (int channel = 0; channel < channels; channel++)
                 {
-                    int image = ((top / cell.Height) * columns) + column;
-                    ReadOnlySpan<float> planes = images.Slice(image * channels * size.Pixels, channels * size.Pixels);
-                    PaintRow(
-                        planes[(row * size.Width)..],
-                        size.Width,
-                        size.Height,
-                        channels,
-                        scale,
-                        line.Slice((names.Width + Gutter + (column * cell.Width)) * bytes, size.Width * scale * bytes)
-                    );
+                    var values = images[((((image * channels) + channel) * size.Pixels) + (y * size.Width))..];
+                    for (int x = 0; x < size.Width * scale; x++)
+                    {
+                        line[(x * bytes) + channel] = Level(values[x / scale]);
+                    }
                 }
 
-                // Repeat the line of pixels to enlarge the images, but not the names beside them.
-                Span<byte> enlarged = line[(names.Width * bytes)..];
                 for (int copy = 1; copy < scale; copy++)
                 {
-                    enlarged.CopyTo(
-                        picture[(((top + (row * scale) + copy) * pixels.RowBytes) + (names.Width * bytes))..]
-                    );
+                    line.CopyTo(picture[(start + (copy * stride))..]);
                 }
-            }
-        }
-    }
-
-    /// <summary>Draws one row of pixels of an image.</summary>
-    /// <param name="planes">The image's values, starting with the first value of this row in the first channel.</param>
-    private static void PaintRow(
-        ReadOnlySpan<float> planes,
-        int size,
-        int height,
-        int channels,
-        int scale,
-        Span<byte> line
-    )
-    {
-        int bytes = channels == 1 ? 1 : 4;
-        for (int x = 0; x < size; x++)
-        {
-            Span<byte> pixel = line.Slice(x * scale * bytes, bytes);
-            pixel.Fill(byte.MaxValue);
-            for (int channel = 0; channel < channels; channel++)
-            {
-                pixel[channel] = Level(planes[(channel * size * height) + x]);
-            }
-
-            for (int copy = 1; copy < scale; copy++)
-            {
-                pixel.CopyTo(line[(((x * scale) + copy) * bytes)..]);
             }
         }
     }
