@@ -11,18 +11,11 @@ namespace DivCo.Training.Torch;
 /// </summary>
 public static partial class TorchRuntime
 {
-    private static readonly (string Name, string Value)[] _avx2 =
+    private static readonly (string Name, string Avx2, string Avx512)[] _instructions =
     [
-        ("MKL_CBWR", "AVX2"),
-        ("ATEN_CPU_CAPABILITY", "avx2"),
-        ("ONEDNN_MAX_CPU_ISA", "AVX2"),
-    ];
-
-    private static readonly (string Name, string Value)[] _avx512 =
-    [
-        ("MKL_CBWR", "AVX512"),
-        ("ATEN_CPU_CAPABILITY", "avx512"),
-        ("ONEDNN_MAX_CPU_ISA", "AVX512_CORE"),
+        ("MKL_CBWR", "AVX2", "AVX512"),
+        ("ATEN_CPU_CAPABILITY", "avx2", "avx512"),
+        ("ONEDNN_MAX_CPU_ISA", "AVX2", "AVX512_CORE"),
     ];
 
     private static readonly (string Name, string Value)[] _common =
@@ -124,7 +117,8 @@ public static partial class TorchRuntime
             Environment.GetEnvironmentVariable(CpuInstructions.Variable),
             CpuInstructions.HasAvx512
         );
-        foreach (var (name, value) in (usesAvx512 ? _avx512 : _avx2).Concat(_common))
+        var chosen = _instructions.Select(one => (one.Name, usesAvx512 ? one.Avx512 : one.Avx2));
+        foreach (var (name, value) in chosen.Concat(_common))
         {
             NativeEnvironment.Set(name, value);
         }
@@ -155,7 +149,8 @@ public static partial class TorchRuntime
         var oneDnn = !libtorch.IsUnverified && OneDnnCaches.Unify() ? $"{instructions}, equal caches" : instructions;
         if (!DeviceCheck.PadsChannels())
         {
-            DisableOneDnn(); // without oneDNN, a training step takes 2.5 times as long
+            // With libtorch's own kernels for convolutions, a training step takes 2.5 times as long.
+            Set("_ZN2at7Context20setUserEnabledMkldnnEb", false);
             oneDnn = "off";
         }
 
@@ -168,25 +163,15 @@ public static partial class TorchRuntime
     /// Allows or forbids TF32 for the whole process. With TF32, GPUs round the factors of convolutions and matrix products to a mantissa of 10 bits,
     /// which is several times as fast.
     /// </summary>
-    internal static unsafe void AllowTf32(bool allowed)
+    internal static void AllowTf32(bool allowed)
     {
-        var context = GlobalContext();
-        ((delegate* unmanaged<nint, byte, void>)LibTorch.Symbol("_ZN2at7Context18setAllowTF32CuBLASEb"))(
-            context,
-            allowed ? (byte)1 : (byte)0
-        );
-        ((delegate* unmanaged<nint, byte, void>)LibTorch.Symbol("_ZN2at7Context17setAllowTF32CuDNNEb"))(
-            context,
-            allowed ? (byte)1 : (byte)0
-        );
+        Set("_ZN2at7Context18setAllowTF32CuBLASEb", allowed);
+        Set("_ZN2at7Context17setAllowTF32CuDNNEb", allowed);
     }
 
-    /// <summary>Makes libtorch use its own kernels for convolutions.</summary>
-    private static unsafe void DisableOneDnn() =>
-        ((delegate* unmanaged<nint, byte, void>)LibTorch.Symbol("_ZN2at7Context20setUserEnabledMkldnnEb"))(
-            GlobalContext(),
-            0
-        );
+    /// <summary>Calls a setter of libtorch's global context.</summary>
+    private static unsafe void Set(string symbol, bool value) =>
+        ((delegate* unmanaged<nint, byte, void>)LibTorch.Symbol(symbol))(GlobalContext(), Convert.ToByte(value));
 
     private static unsafe nint GlobalContext() =>
         ((delegate* unmanaged<nint>)LibTorch.Symbol("_ZN2at13globalContextEv"))();
@@ -194,9 +179,8 @@ public static partial class TorchRuntime
     // TorchSharp's own switches aren't implemented, but libtorch exports the C++ symbols behind them.
     private static unsafe void UseDeterministicAlgorithms()
     {
-        var context = GlobalContext();
         ((delegate* unmanaged<nint, byte, byte, void>)LibTorch.Symbol("_ZN2at7Context26setDeterministicAlgorithmsEbb"))(
-            context,
+            GlobalContext(),
             1,
             0
         );
@@ -214,9 +198,6 @@ public static partial class TorchRuntime
 
         // Deterministic mode also fills every new tensor, in case uninitialised memory is read. On a GPU, that nearly doubles the number of kernels.
         Set("_ZN2at7Context39setDeterministicFillUninitializedMemoryEb", false);
-
-        void Set(string symbol, bool value) =>
-            ((delegate* unmanaged<nint, byte, void>)LibTorch.Symbol(symbol))(context, value ? (byte)1 : (byte)0);
     }
 
     private static unsafe byte* ProfilingMode() =>
