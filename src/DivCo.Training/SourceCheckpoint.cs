@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -214,8 +215,7 @@ public sealed class SourceCheckpoint
         {
             if (names.ToList() is { Count: > 0 } list)
             {
-                var others = list.Count > MaxNamed ? $" and {list.Count - MaxNamed} more" : "";
-                parts.Add($"{what}: {string.Join(", ", list.Take(MaxNamed))}{others}");
+                parts.Add($"{what}: {CountText.List(list, MaxNamed)}");
             }
         }
     }

@@ -48,7 +48,7 @@ public abstract class Dataset
     /// <summary>Casts this data set to the kind that a task needs.</summary>
     /// <exception cref="TrainingConfigException">The data set is of another kind. The message lists the data sets that fit the task.</exception>
     internal T As<T>(string task)
-        where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(Name, Kind, task, DatasetKinds.KindOf<T>());
+        where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
 
     private protected void Check(int index, int count, Span<float> destination, int length, string what = "images")
     {

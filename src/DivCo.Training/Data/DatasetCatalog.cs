@@ -59,10 +59,9 @@ public static class DatasetCatalog
     public static Dataset Open(TrainingConfig config, Split split, string? dataRoot)
     {
         var dataset = Open(DatasetRequest.For(config, split, dataRoot));
-        var needed = DatasetKinds.NeededBy(config.Task);
-        return dataset.Kind == needed
+        return dataset.Kind == DatasetKinds.NeededBy(config.Task)
             ? dataset
-            : throw DatasetKinds.Mismatch(dataset.Name, dataset.Kind, config.Task, needed);
+            : throw DatasetKinds.Mismatch(dataset, config.Task);
     }
 
     /// <summary>
@@ -212,18 +211,6 @@ public static class DatasetCatalog
 public static class DatasetKinds
 {
     /// <summary>
-    /// Returns the names of the data sets that hold the given kind of data. <c>image-folder</c> is always included, because it can hold any kind.
-    /// </summary>
-    internal static IEnumerable<string> NamesOf(DatasetKind kind) =>
-        KnownDataset.Names(set => set.Tasks.Contains(TaskOf(kind)));
-
-    internal static DatasetKind KindOf<T>()
-        where T : Dataset =>
-        typeof(T) == typeof(ImagePairs) ? DatasetKind.ImagePairs
-        : typeof(T) == typeof(ImageDomains) ? DatasetKind.ImageDomains
-        : DatasetKind.LabelledImages;
-
-    /// <summary>
     /// Returns the kind of data that a task needs. For an unknown task, returns labelled images, because other code reports the error.
     /// </summary>
     public static DatasetKind NeededBy(string task) =>
@@ -243,16 +230,9 @@ public static class DatasetKinds
             _ => TaskNames.ClassConditional,
         };
 
-    internal static TrainingConfigException Mismatch(string name, DatasetKind found, string task, DatasetKind needed) =>
+    internal static TrainingConfigException Mismatch(Dataset dataset, string task) =>
         new(
-            $"trial.dataset.name: {name} holds {Describe(found)}, but task {task} trains on {Describe(needed)}; allowed: {string.Join(", ", NamesOf(needed))}."
+            $"trial.dataset.name: {dataset.Name} holds {DatasetRules.Kind(TaskOf(dataset.Kind))}, but task {task} trains on {DatasetRules.Kind(task)}; "
+                + $"allowed: {string.Join(", ", KnownDataset.Names(set => set.Tasks.Contains(task)))}."
         );
-
-    private static string Describe(DatasetKind kind) =>
-        kind switch
-        {
-            DatasetKind.ImagePairs => "pairs of images",
-            DatasetKind.ImageDomains => "images of two domains",
-            _ => "labelled images",
-        };
 }

@@ -138,7 +138,8 @@ internal static class DatasetRules
             )
         ).FirstOrDefault();
 
-    private static string Kind(string task) =>
+    /// <summary>Describes the data that a task trains on.</summary>
+    public static string Kind(string task) =>
         task switch
         {
             Tasks.Paired => "pairs of images",

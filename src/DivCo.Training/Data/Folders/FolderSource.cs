@@ -216,17 +216,13 @@ internal sealed class FolderSource : CachedSource
 
     private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
 
-    private static string Named(List<SkippedFile> faulty)
-    {
-        if (faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1)
-        {
-            return $"each {faulty[0].Fault}";
-        }
-
-        var more = faulty.Count - ImageLimits.NamedFiles;
-        return string.Join(", ", faulty.OrderBy(file => file.Name, StringComparer.Ordinal).Take(ImageLimits.NamedFiles))
-            + (more > 0 ? $" and {more} more" : "");
-    }
+    private static string Named(List<SkippedFile> faulty) =>
+        faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1
+            ? $"each {faulty[0].Fault}"
+            : CountText.List(
+                [.. faulty.OrderBy(file => file.Name, StringComparer.Ordinal).Select(file => $"{file}")],
+                ImageLimits.NamedFiles
+            );
 
     private FolderLayout? FindLayout(Split split)
     {

@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>Files or folders that neither training nor evaluation uses, and the reason.</summary>
@@ -8,11 +10,7 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
 {
     private const int MostExamples = 3;
 
-    public override string ToString()
-    {
-        var noun = Count == 1 ? What : $"{What}s";
-        return $"{Count} {noun} {Reason}: {string.Join(", ", Examples)}";
-    }
+    public override string ToString() => $"{CountText.Format(Count, What)} {Reason}: {string.Join(", ", Examples)}";
 
     /// <param name="places">All that is ignored.</param>
     /// <param name="count">Null if each place counts once.</param>
