@@ -11,41 +11,27 @@ namespace DivCo.Training.Tasks.Paired;
 internal sealed class AdversarialTerms(PairedNetworks networks, AdversarialLoss adversarial)
 {
     /// <summary>
-    /// Adds the terms of BicycleGAN's two discriminators. D learns to distinguish images generated with encoded latents from their targets. D2 learns
-    /// to distinguish images generated with random latents from targets of other pairs.
+    /// Adds the terms of a shard. Pix2pix's only discriminator sees each condition together with its image. In BicycleGAN, D learns to distinguish
+    /// images generated with encoded latents from their targets. D2 learns to distinguish images generated with random latents from targets of
+    /// other pairs.
     /// </summary>
-    /// <param name="judged">Images generated with random latents.</param>
-    public void AddBicycleGan(ShardImages images, Tensor judged, Tensor otherTargets, ShardSums sums)
+    /// <param name="judged">Images generated with random latents, [samples, C, H, W], or [2 * samples, C, H, W] with <c>extra_code</c>.</param>
+    public void Add(ShardImages images, Tensor judged, Func<Tensor> otherTargets, ShardSums sums)
     {
-        Add(
-            networks.Discriminator,
-            networks.DiscriminatorParameters,
-            images.Encoded!,
-            images.Targets,
-            (Quantity.EncodedCost, Quantity.Real, Quantity.Fake),
-            sums
-        );
-        Add(
-            networks.RandomDiscriminator!,
-            networks.RandomDiscriminatorParameters!,
-            judged,
-            otherTargets,
-            (Quantity.RandomCost, Quantity.OtherReal, Quantity.RandomFake),
-            sums
-        );
-    }
+        var (fakes, reals) = images.Encoded is null
+            ? (WithInputs(judged), WithInputs(images.Targets))
+            : (images.Encoded, images.Targets);
+        var first = (Quantity.EncodedCost, Quantity.Real, Quantity.Fake);
+        Add(networks.Discriminator, networks.DiscriminatorParameters, fakes, reals, first, sums);
+        if (networks.RandomDiscriminator is { } random)
+        {
+            var second = (Quantity.RandomCost, Quantity.OtherReal, Quantity.RandomFake);
+            Add(random, networks.RandomDiscriminatorParameters!, judged, otherTargets(), second, sums);
+        }
 
-    /// <summary>Adds the terms of pix2pix's only discriminator, which sees each condition together with its image.</summary>
-    /// <param name="judged">Generated images, [samples, C, H, W], or [2 * samples, C, H, W] with <c>extra_code</c>.</param>
-    public void AddPix2Pix(ShardImages images, Tensor judged, ShardSums sums) =>
-        Add(
-            networks.Discriminator,
-            networks.DiscriminatorParameters,
-            cat([LatentRows.Repeat(images.Inputs, judged.shape[0] / images.Inputs.shape[0]), judged], 1),
-            cat([images.Inputs, images.Targets], 1),
-            (Quantity.EncodedCost, Quantity.Real, Quantity.Fake),
-            sums
-        );
+        Tensor WithInputs(Tensor rows) =>
+            cat([LatentRows.Repeat(images.Inputs, rows.shape[0] / images.Inputs.shape[0]), rows], 1);
+    }
 
     private void Add(
         PatchDiscriminator discriminator,
@@ -89,27 +75,12 @@ internal sealed class PatchDiscriminator(ModelConfig model, string name, long ch
 
     public TensorLayout Parameters { get; } =
         new(
-            Enumerable
-                .Range(0, Scales)
-                .SelectMany(scale =>
-                {
-                    var width = Math.Max(1, model.Width >> scale);
-                    long[] maps =
-                    [
-                        channels,
-                        .. Enumerable.Range(0, Halvings(model) + 1).Select(i => (long)width << Math.Min(i, 3)),
-                        1,
-                    ];
-                    return Enumerable
-                        .Range(1, maps.Length - 1)
-                        .SelectMany(layer =>
-                            Convolution.Xavier(
-                                Layer(name, scale, layer),
-                                [maps[layer], maps[layer - 1], 4, 4],
-                                maps[layer]
-                            )
-                        );
-                })
+            from scale in Enumerable.Range(0, Scales)
+            let width = (long)Math.Max(1, model.Width >> scale)
+            let maps = (long[])[channels, .. Enumerable.Range(0, Halvings(model) + 1).Select(i => width << i), 1]
+            from i in Enumerable.Range(1, maps.Length - 1)
+            from tensor in Convolution.Xavier(Layer(name, scale, i), [maps[i], maps[i - 1], 4, 4], maps[i])
+            select tensor
         );
 
     /// <summary>Rates each patch of the images as real or generated.</summary>

@@ -11,15 +11,12 @@ internal sealed class PairedNetworks : IDisposable
         var model = config.Model;
         Generator = new UNet(model);
         GeneratorParameters = new FlatTensors(Generator.Parameters, device);
-        if (config.Paired!.Architecture == PairedArchitecture.Pix2Pix)
+        var isPix2Pix = config.Paired!.Architecture == PairedArchitecture.Pix2Pix;
+        var judged = isPix2Pix ? model.InputChannels + model.Channels : model.Channels;
+        Discriminator = new PatchDiscriminator(model, "discriminator", judged);
+        DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
+        if (!isPix2Pix)
         {
-            Discriminator = new PatchDiscriminator(model, "discriminator", model.InputChannels + model.Channels);
-            DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
-        }
-        else
-        {
-            Discriminator = new PatchDiscriminator(model, "discriminator", model.Channels);
-            DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
             RandomDiscriminator = new PatchDiscriminator(model, "discriminator2", model.Channels);
             RandomDiscriminatorParameters = new FlatTensors(RandomDiscriminator.Parameters, device);
             Encoder = new ResNetEncoder(model);

@@ -47,7 +47,10 @@ internal sealed class PairedUpdate(
         var order = images.Rows;
         if (order.HoldsQueries)
         {
-            AddPerSample(shard, images, sums);
+            var judged = order.DiscriminatorRows(images.Random);
+            var distance = Distance.Sum(images.Encoded ?? order.Queries(images.Random), images.Targets);
+            sums.Add(Quantity.TargetDistance, distance, images.Targets.NumberOfElements);
+            _adversarialTerms.Add(images, judged, () => batch.OtherTargets(shard), sums);
         }
 
         Tensor? found = null;
@@ -100,24 +103,6 @@ internal sealed class PairedUpdate(
 
     public override LossTerm? SliceTerm(Tensor statistics, Tensor rows) =>
         terms.Contrast?.CreateTerm(rows, ShardSums.CountOf(statistics, Quantity.Real));
-
-    private void AddPerSample(int shard, ShardImages images, ShardSums sums)
-    {
-        var discriminatorInput = images.Rows.DiscriminatorRows(images.Random);
-        sums.Add(
-            Quantity.TargetDistance,
-            Distance.Sum(images.Encoded ?? images.Rows.Queries(images.Random), images.Targets),
-            images.Targets.NumberOfElements
-        );
-        if (images.Encoded is null)
-        {
-            _adversarialTerms.AddPix2Pix(images, discriminatorInput, sums);
-        }
-        else
-        {
-            _adversarialTerms.AddBicycleGan(images, discriminatorInput, batch.OtherTargets(shard), sums);
-        }
-    }
 
     private Tensor Features(ShardImages images, Func<Tensor> found)
     {

@@ -18,35 +18,12 @@ internal sealed class ResNetEncoder(ModelConfig model)
 
     public TensorLayout Parameters { get; } =
         new([
-            .. Convolution.Xavier($"{Prefix}.layer1", [model.Width, model.Channels, 4, 4], model.Width),
+            .. Layer($"{Prefix}.layer1", model.Width, model.Channels, 4, 4),
             .. Enumerable
                 .Range(1, Blocks(model))
-                .SelectMany(block =>
-                    (IEnumerable<TensorSpec>)
-                        [
-                            .. Convolution.Xavier(
-                                $"{Block(block)}.layer1",
-                                [Maps(model, block - 1), Maps(model, block - 1), 3, 3],
-                                Maps(model, block - 1)
-                            ),
-                            .. Convolution.Xavier(
-                                $"{Block(block)}.layer2",
-                                [Maps(model, block), Maps(model, block - 1), 3, 3],
-                                Maps(model, block)
-                            ),
-                            .. Convolution.Xavier(
-                                $"{Block(block)}.shortcut",
-                                [Maps(model, block), Maps(model, block - 1), 1, 1],
-                                Maps(model, block)
-                            ),
-                        ]
-                ),
-            .. Convolution.Xavier($"{Prefix}.mean", [model.LatentDim, Maps(model, Blocks(model))], model.LatentDim),
-            .. Convolution.Xavier(
-                $"{Prefix}.log_variance",
-                [model.LatentDim, Maps(model, Blocks(model))],
-                model.LatentDim
-            ),
+                .SelectMany(block => BlockParameters(Block(block), Maps(model, block), Maps(model, block - 1))),
+            .. Layer($"{Prefix}.mean", model.LatentDim, Maps(model, Blocks(model))),
+            .. Layer($"{Prefix}.log_variance", model.LatentDim, Maps(model, Blocks(model))),
         ]);
 
     /// <summary>Encodes images as normal distributions of latents.</summary>
@@ -73,6 +50,16 @@ internal sealed class ResNetEncoder(ModelConfig model)
         Tensor Linear(string head) =>
             functional.linear(pooled, parameters[$"{Prefix}.{head}.weight"], parameters[$"{Prefix}.{head}.bias"]);
     }
+
+    private static IEnumerable<TensorSpec> BlockParameters(string block, long outputs, long inputs) =>
+        [
+            .. Layer($"{block}.layer1", inputs, inputs, 3, 3),
+            .. Layer($"{block}.layer2", outputs, inputs, 3, 3),
+            .. Layer($"{block}.shortcut", outputs, inputs, 1, 1),
+        ];
+
+    private static IEnumerable<TensorSpec> Layer(string name, params long[] shape) =>
+        Convolution.Xavier(name, shape, outputs: shape[0]);
 
     private static int Blocks(ModelConfig model) => BitOperations.Log2((uint)model.ImageSize.Shorter) - 4;
 

@@ -18,29 +18,7 @@ internal sealed class UNet(ModelConfig model)
     private readonly int _depth = Depth(model);
 
     public TensorLayout Parameters { get; } =
-        new(
-            Enumerable
-                .Range(1, Depth(model))
-                .SelectMany(level =>
-                {
-                    var inner = level == Depth(model) ? 1 : 2;
-                    var below = level == 1 ? model.Channels : Maps(model, level - 1);
-                    return (IEnumerable<TensorSpec>)
-                        [
-                            .. Convolution.Xavier(
-                                Down(level),
-                                [
-                                    Maps(model, level),
-                                    (level == 1 ? model.InputChannels : Maps(model, level - 1)) + model.LatentDim,
-                                    4,
-                                    4,
-                                ],
-                                Maps(model, level)
-                            ),
-                            .. Convolution.Xavier(Up(level), [inner * Maps(model, level), below, 4, 4], below),
-                        ];
-                })
-        );
+        new(Enumerable.Range(1, Depth(model)).SelectMany(level => LevelParameters(model, level)));
 
     /// <summary>Number of features that <see cref="Features"/> returns for an image.</summary>
     public int FeatureLength =>
@@ -102,6 +80,17 @@ internal sealed class UNet(ModelConfig model)
         }
 
         return cat(pooled, 1);
+    }
+
+    private static IEnumerable<TensorSpec> LevelParameters(ModelConfig model, int level)
+    {
+        var maps = Maps(model, level);
+        var inputs = level == 1 ? model.InputChannels : Maps(model, level - 1);
+        var outputs = level == 1 ? model.Channels : inputs;
+        var joined = level == Depth(model) ? maps : 2 * maps;
+        return Convolution
+            .Xavier(Down(level), [maps, inputs + model.LatentDim, 4, 4], maps)
+            .Concat(Convolution.Xavier(Up(level), [joined, outputs, 4, 4], outputs));
     }
 
     private static int Depth(ModelConfig model) => BitOperations.Log2((uint)model.ImageSize.Shorter);
