@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../sweep.schema.json
-# DivCo on CIFAR-10 with the published settings: DCGAN of width 128, batches of 32, 200 epochs. The baseline `none` is the same GAN without the contrastive term. Needs a GPU.
+# DivCo on CIFAR-10 with the settings of the released code. The baseline `none` is the same GAN without the contrastive term.
+# Needs a GPU. docs/paper.md lists what still differs.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: paper-cifar-10}
@@ -11,15 +12,21 @@ spec:
     objective: {values: [divco, none]}
     seed: {values: [1, 2, 3]}
   trial:
-    dataset: {name: cifar-10}
-    steps: 312400
+    dataset: {name: cifar-10}         # or a folder with train/CLASS and test/CLASS: {name: image-folder, path: cifar-10}
+    model: {image_size: 32, width: 128, latent_dim: 100, feature_dim: 128, norm: batch}
+    batch_size: 32
+    steps: 312400                     # 200 epochs
     shards: {data: 1}                 # batch norm sees the whole batch
-    checkpoint: {every: 15620}        # ten epochs
+    checkpoint: {every: 15620}
     evaluation: {every: 62480, samples: 10000, images_per_step: 500}
-    # As in the released code: the discriminator judges images of two latent codes, and the contrastive loss is summed over the batch, without scaling
-    # the features. The released code adds the two adversarial losses. Ours is their mean, so the weight is half as large.
+    adversarial: bce
     extra_code: true
+    negatives: 10
+    radius: 0.001
+    tau: 1
     contrast_every: 1
     feature_norm: false
     contrastive_reduction: sum
+    # The released code adds two adversarial losses, and we take their mean. So both weights are half of theirs: 1 and 1e-4.
     lambda_contra: 0.5
+    optimizer: {lr: 2e-4, weight_decay: 5e-5}

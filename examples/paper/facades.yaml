@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../sweep.schema.json
-# Translates labels of facades to photos with the published settings of DivCo: 256 x 256, one condition a step, 400 epochs, and a learning rate that
-# falls over the second half. The baseline `latent_regression` is BicycleGAN. For maps, set path: maps and steps: 219200. Needs a GPU.
+# Translates labels of facades to photos with the settings of DivCo's released code. The baseline `latent_regression` is BicycleGAN.
+# For maps, set path: maps and steps: 219200. Needs a GPU. docs/paper.md lists what still differs.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: paper-facades}
@@ -13,15 +13,22 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: paired
-    dataset: {name: image-folder, path: facades, direction: BtoA}   # the photo is the left half, the labels are the right one
-    model: {image_size: 256}
-    steps: 80000                      # each uses two of the 400 pairs
-    optimizer: {schedule: linear}
+    dataset: {name: image-folder, path: facades, direction: BtoA, load_size: 286, flip: true}   # the labels are the right half
+    model: {image_size: 256, width: 64, latent_dim: 8, architecture: bicycle_gan}
+    batch_size: 1                     # one condition; a step takes two pairs
+    steps: 80000                      # 400 epochs
+    optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear}
     checkpoint: {every: 4000}
     evaluation: {every: 20000, samples: 1000, images_per_step: 100}
-    # As in the released code, which compares the features of BicycleGAN's encoder.
-    encoder: vae
+    adversarial: lsgan
     extra_code: false
+    lambda_l1: 10
+    lambda_kl: 0.01
+    # The contrastive term. Its weight is the default, 0.3: if this file set lambda_contra, the baseline would get the term too.
+    # The released code computes the term, but never trains with it. We do, as the paper describes.
+    encoder: vae
+    negatives: 10
+    radius: 0.01
+    tau: 1
     contrast_every: 1
     feature_norm: false
-    tau: 1

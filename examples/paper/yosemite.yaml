@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../sweep.schema.json
-# Translates between summer and winter with the published settings of DivCo: 1,200 epochs, in which one batch in three trains all networks.
-# The baseline `latent_regression` is DRIT. For cats and dogs, set path: cat2dog and lambda_contra: 0.1. Needs a GPU.
+# Translates between summer and winter with the settings of DivCo's released code. The baseline `latent_regression` is DRIT.
+# The paper's cats and dogs need other networks, which we don't have. Needs a GPU. docs/paper.md lists what still differs.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: paper-yosemite}
@@ -13,14 +13,22 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: unpaired
-    dataset: {name: image-folder, path: summer2winter_yosemite}
-    model: {image_size: 256}
-    steps: 248000
-    optimizer: {schedule: linear}
+    dataset: {name: image-folder, path: summer2winter_yosemite, load_size: 256, flip: true}
+    model: {image_size: 216, width: 64, latent_dim: 8}
+    batch_size: 1                     # one condition; a batch has two images of each domain
+    steps: 248000                     # 1,200 epochs, in which one batch in three trains all networks
+    content_updates: 3
+    optimizer: {lr: 1e-4, weight_decay: 1e-4, schedule: linear}
     checkpoint: {every: 8000}
     evaluation: {every: 80000, samples: 1000, images_per_step: 100}
-    # As in the released code, which compares the features of DRIT's attribute encoder.
+    adversarial: bce
+    extra_code: false
+    lambda_l1: 10
+    lambda_kl: 0.01
+    # The contrastive term. Its weight is the default, 1: if this file set lambda_contra, the baseline would get the term too.
     encoder: attribute
-    extra_code: true
+    negatives: 10
+    radius: 0.01
+    tau: 1
     contrast_every: 1
     feature_norm: false

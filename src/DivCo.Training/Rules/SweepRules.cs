@@ -15,10 +15,8 @@ public static class SweepDefaults
     /// depends on a searched field, and unused fields. A spec that already has its defaults doesn't change.
     /// </summary>
     /// <remarks>
-    /// The defaults for task class_conditional are the published settings of DivCo on Fashion-MNIST: Adam with learning rate 2e-4, betas 0.5 and
-    /// 0.999, and weight decay 1e-4; width 128 at 32 pixels; 10 negatives; radius 0.001. The defaults for task unpaired are the settings of DRIT, for
-    /// sneakers and boots from the same data set: Adam with learning rate 1e-4, width 64, 8 latent dimensions, one condition per step, radius 0.01.
-    /// The defaults of steps and checkpoints are meant for a first try, not for a final model.
+    /// The defaults of networks and optimizers come from DivCo's released code. Several of the losses' defaults don't; <c>examples/paper</c> has
+    /// the published settings. The defaults of steps and checkpoints are meant for a first try, not for a final model.
     /// </remarks>
     public static SweepSpec Apply(SweepSpec spec)
     {

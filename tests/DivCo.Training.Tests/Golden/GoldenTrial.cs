@@ -3,29 +3,53 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
+using Google.Protobuf.WellKnownTypes;
 using YamlDotNet.Serialization;
 
 namespace DivCo.Training.Tests.Golden;
 
-/// <summary>The only trial of a sweep file in this folder. The files spell out their settings, so that a new default changes no result.</summary>
+/// <summary>A trial that tests compare with recorded results.</summary>
 internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
 {
     public static string PathOf(string file) => Path.Combine(AppContext.BaseDirectory, "Golden", file);
 
-    public static GoldenTrial Read(string file)
+    /// <summary>Returns the only trial of a sweep file in this folder. The file spells out its settings, so that a new default changes no result.</summary>
+    public static GoldenTrial Read(string file) =>
+        Open(SweepDefaults.Resolve(SweepDefaults.Apply(Parse(file)), []), file);
+
+    /// <summary>Returns the first trial of a file in <c>examples/paper</c>, with the data set and the sizes of a file in this folder.</summary>
+    public static GoldenTrial Read(string file, string paper)
     {
-        var folder = Path.GetDirectoryName(PathOf(file))!;
+        var (trial, small) = (ReadPaper(paper, "divco"), Parse(file).Trial);
+        trial.Dataset = null;
+        trial.MergeFrom(small);
+        return Open(trial, file);
+    }
+
+    /// <summary>Returns the trial with seed 1 of a file in <c>examples/paper</c>.</summary>
+    public static TrialSpec ReadPaper(string paper, string objective) =>
+        SweepDefaults.Resolve(
+            SweepDefaults.Apply(Parse($"Paper/{paper}.yaml")),
+            [new("objective", Value.ForString(objective)), new("seed", Value.ForNumber(1))]
+        );
+
+    private static SweepSpec Parse(string file)
+    {
         var yaml = new DeserializerBuilder()
             .WithAttemptingUnquotedStringTypeDeserialization()
             .Build()
             .Deserialize<Dictionary<string, object>>(File.ReadAllText(PathOf(file)));
-        var spec = SweepSpec.Parser.ParseJson(JsonSerializer.Serialize(yaml["spec"]));
-        if (spec.Trial.Dataset.HasPath)
+        return SweepSpec.Parser.ParseJson(JsonSerializer.Serialize(yaml["spec"]));
+    }
+
+    private static GoldenTrial Open(TrialSpec trial, string file)
+    {
+        var folder = Path.GetDirectoryName(PathOf(file))!;
+        if (trial.Dataset.HasPath)
         {
-            spec.Trial.Dataset.Path = Path.GetFullPath(spec.Trial.Dataset.Path, folder);
+            trial.Dataset.Path = Path.GetFullPath(trial.Dataset.Path, folder);
         }
 
-        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(spec), []);
         var config = TrainingConfig.Parse(trial, network => Path.GetFullPath(network, folder));
         return new GoldenTrial(config, DatasetCatalog.Open(config, Split.Train, dataRoot: null));
     }

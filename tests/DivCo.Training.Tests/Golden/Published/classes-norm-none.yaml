@@ -1,30 +1,6 @@
-apiVersion: divco/v1
-kind: Sweep
-metadata: {name: golden-classes-none}
+# Replaces these settings of examples/paper/cifar-10.yaml.
 spec:
   trial:
-    task: class_conditional
     dataset: {name: modes}
-    model: {image_size: 32, channels: 3, width: 4, latent_dim: 16, feature_dim: 4, norm: none, spectral_norm: false}
-    optimizer: {lr: 0.0002, beta1: 0.5, beta2: 0.999, weight_decay: 0.0001, average: 0, schedule: constant, lr_discriminator: 0}
-    checkpoint: {every: 200, keep_last: 2, keep_best: 1}
-    shards: {data: 1, negatives: 1}
-    seed: 1
-    steps: 1
+    model: {channels: 3, width: 4, latent_dim: 16, feature_dim: 4, norm: none}
     batch_size: 4
-    precision: float32
-    report_every: 10
-    objective: divco
-    lambda_contra: 0.5
-    tau: 1
-    radius: 0.001
-    negatives: 10
-    contrast_every: 1
-    feature_norm: false
-    contrastive_reduction: sum
-    extra_code: true
-    adversarial: bce
-    encoder_head: projection
-    discriminator_updates: 1
-    r1: 0
-    augment: false

@@ -1,31 +1,6 @@
-apiVersion: divco/v1
-kind: Sweep
-metadata: {name: golden-domains}
+# Replaces these settings of examples/paper/yosemite.yaml.
 spec:
   trial:
-    task: unpaired
     dataset: {name: image-folder, path: images, load_size: 256, flip: false}
-    model: {image_size: 256, channels: 1, width: 2, latent_dim: 8}
-    optimizer: {lr: 0.0001, beta1: 0.5, beta2: 0.999, weight_decay: 0.0001, average: 0, schedule: constant}
-    checkpoint: {every: 200, keep_last: 2, keep_best: 1}
-    shards: {data: 1, negatives: 1}
-    seed: 1
-    steps: 1
-    batch_size: 1
-    precision: float32
-    report_every: 10
-    objective: divco
-    lambda_contra: 1
-    tau: 1
-    radius: 0.01
-    negatives: 10
-    contrast_every: 1
-    feature_norm: false
-    contrastive_reduction: mean
-    extra_code: false
-    adversarial: bce
-    encoder: attribute
-    lambda_l1: 10
-    lambda_kl: 0.01
-    reconstruction: cross_cycle
-    content_updates: 1
+    model: {image_size: 256, channels: 1, width: 2}
+    content_updates: 1   # the other two only train the content discriminator on other images
