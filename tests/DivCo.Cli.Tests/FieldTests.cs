@@ -28,7 +28,7 @@ public sealed class FieldTests
             "1000",
             "default",
             "1",
-            "paired: 0.1",
+            "attribute: 0.1",
             "objective: divco",
             "lambda_contra",
             "parameters: {tau:"

@@ -21,7 +21,7 @@ public sealed class UnpairedTrialTests
             (trial.Encoder, trial.Reconstruction, trial.ContentUpdates, trial.LambdaL1, trial.LambdaKl)
         );
         Assert.Equal(
-            (10, 0.01, 1.0, 1.0, "lsgan"),
+            (10, 0.01, 0.01, 1.0, "lsgan"),
             (trial.Negatives, trial.Radius, trial.Tau, trial.LambdaContra, trial.Adversarial)
         );
         Assert.False(trial.HasEncoderHead || trial.Model.HasNorm || trial.Model.HasFeatureDim);

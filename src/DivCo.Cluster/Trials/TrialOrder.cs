@@ -120,6 +120,9 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.Remark"/>
     public string? Remark { get; init; }
 
+    /// <summary>A warning about the trial's settings, with a better value. Null if there is none.</summary>
+    public string? Advice { get; init; }
+
     /// <summary>Time that the trial has spent in each state until now.</summary>
     public TrialTimes? Times { get; init; }
 
@@ -148,6 +151,9 @@ public sealed record TrialReport(
             Conflict = status.Conflict,
             Reused = state.Reused,
             Remark = state.Remark,
+            Advice = state.Order is { } order
+                ? ContrastMargin.Advise(metrics.MeanContrast.Step, metrics.MeanContrast.Loss, order.Trial)
+                : null,
             Times = times,
         };
 }

@@ -160,8 +160,7 @@ public sealed record TrainingConfig
         "Temperature of the contrastive term. With a smaller one, the nearest negatives count more.",
         Min = 1e-6,
         Max = 1000,
-        Default = 1.0,
-        Paired = 0.1,
+        DefaultFrom = nameof(TauDefault),
         When = nameof(FieldConditions.ContrastiveTerm),
         MayChange = true,
         OtherNames = ["temperature"]
@@ -264,6 +263,20 @@ public sealed record TrainingConfig
 
     internal static FieldDefault ContrastEveryDefault =>
         new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };
+
+    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/settings.md has the measurements.</summary>
+    internal static FieldDefault TauDefault =>
+        new("1; encoder vae or attribute: 0.1; generator or content: 0.01; your own image-to-image networks: 0.03")
+        {
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Task: TaskNames.ClassConditional } => 1.0,
+                    { Encoder: "vae" or "attribute" } => 0.1,
+                    { Encoder: "generator" or "content" } => 0.01,
+                    _ => 0.03,
+                },
+        };
 
     internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };
 

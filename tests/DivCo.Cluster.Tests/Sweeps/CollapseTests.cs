@@ -111,21 +111,6 @@ public sealed class CollapseTests
     }
 
     [Fact]
-    public void If_the_contrastive_term_never_saw_a_difference_a_message_says_what_to_change()
-    {
-        const double guessing = 2.3978952727983707; // ln 11
-        Assert.Null(CollapseRule.Advise(Taken(Figures(50, 0.1, contrast: guessing))));
-        Assert.Mentions(
-            CollapseRule.Advise(Taken(Figures(100, 0.1, contrast: guessing - 0.003))),
-            "step 100",
-            "contrastive",
-            "lower tau"
-        );
-        Assert.Null(CollapseRule.Advise(Taken(Figures(100, 0.1, contrast: 2.3))));
-        Assert.Null(CollapseRule.Advise(Taken(Figures(50, 0.1, contrast: 2.3), Figures(100, 0.1, contrast: guessing))));
-    }
-
-    [Fact]
     public void Checkpoints_that_are_proposed_again_change_nothing()
     {
         CheckpointEntry[] course = [Figures(100, 0.1), Figures(200, 1e-7), Figures(300, 1e-7)];

@@ -90,15 +90,6 @@ internal static class CollapseRule
         bool All(Func<CollapseMetrics, bool> holds) => window.All(holds);
     }
 
-    /// <summary>
-    /// Suggests changes if the contrastive term has had no effect, because it never separated
-    /// positives from negatives. Null if the term has an effect, or if it's too early to tell.
-    /// </summary>
-    public static string? Advise(CollapseWatch watch) =>
-        watch is { Found: null, BestMargin: < NoMargin, Window: [.., { Step: >= FirstSteps, Margin: not null } last] }
-            ? $"up to step {last.Step}, the contrastive term couldn't tell images apart: lower tau (0.1, then 0.01) or raise lambda_contra"
-            : null;
-
     public static string DescribeNotFinite(string metric) => $"{metric} became NaN or infinite";
 
     private static string Show(double? value)
@@ -114,10 +105,7 @@ internal static class CollapseRule
 /// Loss of the discriminator, or the largest loss if there are several discriminators.
 /// At 0, the discriminator recognizes every image as real or generated.
 /// </param>
-/// <param name="Margin">
-/// Contrastive margin: 1 - L / ln(N + 1), for a contrastive loss L with N negatives. At 0, positives
-/// can't be told from negatives; at 1, they always can. Null if the trial has no contrastive term.
-/// </param>
+/// <param name="Margin">See <see cref="ContrastMargin.Of"/>. Null if the trial has no contrastive term.</param>
 /// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
@@ -129,10 +117,9 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
             .Where(metric => metric.Key.StartsWith(MetricNames.LossD, StringComparison.Ordinal))
             .Select(metric => metric.Value)
             .ToList();
-        var queries = trial.ContrastiveReduction == "sum" ? trial.BatchSize : 1;
         double? margin =
             trial.HasNegatives && trial.Negatives > 0 && metrics.TryGetValue(MetricNames.LossContra, out var contrast)
-                ? 1 - (contrast / queries / Math.Log(trial.Negatives + 1))
+                ? ContrastMargin.Of(contrast, trial)
                 : null;
         // Without latents, as in pix2pix, all images of one condition are the same, and that isn't a collapse.
         var hasLatents = trial.Model is not { HasLatentDim: true, LatentDim: 0 };

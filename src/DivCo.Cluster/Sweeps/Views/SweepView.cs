@@ -216,7 +216,7 @@ internal static class SweepView
         {
             reasons.Add(CollapseText.Describe(collapse.Step, collapse.Reason));
         }
-        else if (CollapseRule.Advise(trial.Collapse) is { } advice)
+        else if (trial.Report.Advice is { } advice)
         {
             reasons.Add(advice);
         }

@@ -24,6 +24,9 @@ internal sealed class TrialMetrics
 
     public Dictionary<string, double> Latest => _latest.Values;
 
+    /// <inheritdoc cref="LatestMetrics.MeanContrast"/>
+    public (int Step, double Loss) MeanContrast => _latest.MeanContrast;
+
     /// <summary>Time of the last report. Null if there is none.</summary>
     public DateTimeOffset? ReportedAt => _latest.At;
 
@@ -113,7 +116,14 @@ internal sealed class TrialMetrics
 /// </summary>
 internal sealed class LatestMetrics
 {
+    /// <summary>Fewest reports in <see cref="MeanContrast"/>. A report may have the loss of a single condition, which is very noisy.</summary>
+    private const int FewestReports = 10;
+
     private readonly Dictionary<string, (int Step, double Value)> _metrics = [];
+    private (double Sum, int Count) _contrast;
+
+    /// <summary>The step of the latest checkpoint, and the mean <c>loss_contra</c> of the reports since the one before. Step 0 if there is none.</summary>
+    public (int Step, double Loss) MeanContrast { get; private set; }
 
     /// <summary>The highest step that was reported.</summary>
     public int Step { get; private set; }
@@ -135,6 +145,14 @@ internal sealed class LatestMetrics
         if (line.Kind == LineKind.Losses)
         {
             StepOfLosses = Math.Max(StepOfLosses, line.Step);
+            if (line.Metrics.TryGetValue(MetricNames.LossContra, out var loss))
+            {
+                _contrast = (_contrast.Sum + loss, _contrast.Count + 1);
+            }
+        }
+        else if (line.Step > MeanContrast.Step && _contrast.Count >= FewestReports)
+        {
+            (MeanContrast, _contrast) = ((line.Step, _contrast.Sum / _contrast.Count), default);
         }
 
         foreach (var (name, value) in line.Metrics)
