@@ -29,6 +29,7 @@ internal static class CommandTree
                 InitCommand.Folder,
                 InitCommand.File,
                 InitCommand.Crop,
+                InitCommand.Hours,
             }.WithAction(invoke, InitCommand.RunAsync),
             new Command("run", "Train a sweep on this machine or in a Slurm job, without a cluster.")
             {

@@ -1,7 +1,8 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Training.Rules;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 
 namespace DivCo.Cli.Tests;
 
@@ -50,24 +51,28 @@ public sealed class FirstDayTests : IDisposable
     [InlineData("true")]
     public void A_first_sweep_may_have_a_name_that_YAML_takes_for_something_else(string name)
     {
-        var text = FirstSweep.Write(name, name, Tasks.ClassConditional, images: 48, heldBack: 0, subfolders: false);
+        var text = Write(name, name, new(DatasetKind.LabelledImages, Subfolders: false, Images: 48, HeldBack: 0));
         var file = SweepFile.Parse("f", text);
         Assert.Empty(file.Errors);
         Assert.Equal((name, name), (file.Spec.Name, file.Spec.Trial.Dataset.Path));
     }
 
     [Theory]
-    [InlineData(Tasks.ClassConditional, 48, 12, 32)]
-    [InlineData(Tasks.ClassConditional, 20, 0, 16)]
-    [InlineData(Tasks.Paired, 9, 0, 4)]
-    [InlineData(Tasks.Unpaired, 2, 0, 1)]
-    public void A_first_sweep_is_valid_and_its_batch_fits_the_images(string task, int images, int heldBack, int batch)
+    [InlineData(DatasetKind.LabelledImages, 48, 12, 32)]
+    [InlineData(DatasetKind.LabelledImages, 20, 0, 16)]
+    [InlineData(DatasetKind.ImagePairs, 9, 0, 4)]
+    [InlineData(DatasetKind.ImageDomains, 2, 0, 1)]
+    public void A_first_sweep_is_valid_and_its_batch_fits_the_images(
+        DatasetKind kind,
+        int images,
+        int heldBack,
+        int batch
+    )
     {
-        var text = FirstSweep.Write("my-photos", "my photos: 1", task, images, heldBack, subfolders: true);
-        foreach (
-            var written in (string[])
-                [text, text.Replace("# parameters:", "parameters:").Replace("#   lambda", "  lambda")]
-        )
+        var text = Write("my-photos", "my photos: 1", new(kind, Subfolders: true, images, heldBack));
+        var searched = text.Replace("# parameters:", "parameters:").Replace("#   ", "  ").Replace("# limits", "limits");
+        Assert.Equal(2, SweepFile.Parse("f", searched).Spec.Parameters.Count);
+        foreach (var written in (string[])[text, searched])
         {
             var file = SweepFile.Parse("f", written);
             Assert.Empty(file.Errors);
@@ -99,5 +104,11 @@ public sealed class FirstDayTests : IDisposable
     {
         var text = $"apiVersion: divco/v1\nkind: Sweep\nmetadata: {{name: x}}\nspec: {{metric: {metric}}}";
         Assert.Contains(answer, Assert.Single(SweepFile.Parse("f", text).Errors).Description, StringComparison.Ordinal);
+    }
+
+    private static string Write(string name, string path, FolderGuess guess)
+    {
+        var size = TrainingSize.Choose(DatasetKinds.TaskOf(guess.Kind), guess.Images, 32, 1, hours: 1, onGpu: false);
+        return FirstSweep.Write(name, path, guess, size, new([], []), hasGpus: false);
     }
 }

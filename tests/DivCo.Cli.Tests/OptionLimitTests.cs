@@ -183,6 +183,7 @@ public sealed class OptionLimitTests : IDisposable
             "run --workers" or "submit --workers" or "validate --workers" or "plan --workers" => Field(
                 "resources.workers"
             ),
+            "init --hours" => Call(1000, TrainingSizeTests.CheckLongest),
             "extend --trials" => Field("limits.max_trials"),
             "extend --concurrent" => Field("limits.max_concurrent"),
             "extend --hours" => Field("limits.max_hours"),

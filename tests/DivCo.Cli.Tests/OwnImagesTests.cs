@@ -75,6 +75,33 @@ public sealed class OwnImagesTests : IDisposable
         Assert.Equal(("random", null), (trial.Dataset.Crop, trial.Dataset.LoadSize));
     }
 
+    [Theory]
+    [InlineData(0, "AtoB")]
+    [InlineData(1, "BtoA")]
+    public async Task Init_takes_the_smoother_half_for_the_input(int half, string direction)
+    {
+        Directory.CreateDirectory(At("images"));
+        foreach (var i in Enumerable.Range(0, 12))
+        {
+            var png = ImagePng.Draw(64, 32, 1, 8, (_, x, y) =>
+                x / 32 == half ? 100 * (y / 16) : ((37 * x) + y + i) % 256
+            );
+            File.WriteAllBytes(At($"images/{i}.png"), png);
+        }
+
+        var (trial, _) = await Init("images");
+        Assert.Equal((direction, List(0, 100)), (trial.Dataset.Direction, trial.Dataset.InputLabelMap));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Init_measures_a_step_if_it_gets_a_time()
+    {
+        Draw("images", "photos");
+        var (trial, _) = await Init("images", "--hours", "0.01");
+        Assert.Equal(10 * trial.Checkpoint.Every, trial.Steps);
+    }
+
     [Fact]
     public async Task Init_takes_the_channels_of_a_pack_and_validate_refuses_a_damaged_pixel()
     {

@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Config;
+using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 
 namespace DivCo.Cli.Commands;
@@ -9,21 +10,16 @@ namespace DivCo.Cli.Commands;
 /// <param name="Model">Fields of <c>model</c>.</param>
 internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)> Dataset, IReadOnlyList<string> Model)
 {
-    // Sizes with which a first training takes minutes on two CPU cores. All built-in networks take multiples of 4.
-    private const int Shorter = 32,
-        Patch = 64,
-        Multiple = 4,
-        MostAspect = 8;
-
-    /// <param name="parts">The values of the images: those of inputs and targets, or just one.</param>
-    /// <param name="crop">The user's choice of <c>dataset.crop</c>. Null to choose by the sizes of the images.</param>
-    /// <param name="isEnlarged">True if the task's default for <c>dataset.load_size</c> would enlarge the images.</param>
-    public static ImageChoices Propose(IReadOnlyList<ValueSurvey> parts, bool isPack, string? crop, bool isEnlarged)
+    /// <param name="parts">The values of the images: those of A and B of pairs, or just one.</param>
+    /// <param name="crop">The value of <c>dataset.crop</c>.</param>
+    public static ImageChoices Propose(
+        FolderGuess guess,
+        IReadOnlyList<ValueSurvey> parts,
+        bool isPack,
+        string crop,
+        ImageSize size
+    )
     {
-        crop ??= parts.All(part => part.HasOneSize) ? "none" : "center";
-        var aspect = parts[^1].Aspect;
-        var patch = Math.Clamp(parts[^1].ShortestSide / Multiple * Multiple, Shorter, Patch);
-        var size = crop == "random" ? patch : new ImageSize(Side(1 / aspect), Side(aspect));
         List<string> model = [$"image_size: {size.Setting}"];
         List<(string, string)> dataset =
         [
@@ -33,7 +29,9 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
             ),
             ("flip: false", "true mirrors images at random; this helps if left and right mean the same"),
         ];
-        if (isEnlarged && crop != "random")
+
+        // The default of load_size would enlarge pairs and domains.
+        if (guess.Kind != DatasetKind.LabelledImages && crop != "random")
         {
             dataset.Add(
                 (
@@ -43,9 +41,18 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
             );
         }
 
-        if (parts.Count == 2)
+        if (parts is [var a, var b])
         {
-            dataset.Add(("direction: AtoB", "A is the input; for BtoA, also swap the fields of inputs and targets"));
+            // A drawing has many matching photos, so the much smoother half is the input.
+            var isReversed = guess.AreHalves && 1 - b.Smooth < (1 - a.Smooth) * 2 / 3;
+            var direction = isReversed ? "BtoA" : "AtoB";
+            parts = isReversed ? [b, a] : parts;
+            dataset.Add(
+                (
+                    $"direction: {direction}",
+                    "A is the left half or folder A; if you change it, also swap the input_ fields"
+                )
+            );
         }
 
         foreach (var (values, prefix) in parts.Zip(parts.Count == 2 ? ["input_", ""] : (string[])[""]))
@@ -82,10 +89,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
             model.Add($"{prefix}channels: {channels}");
         }
 
-        return new(dataset, model);
-
-        static int Side(double factor) =>
-            Multiple * (int)Math.Round(Math.Clamp(factor, 1, MostAspect) * Shorter / Multiple);
+        return new([.. FirstSweep.DescribeLabels(guess.Labels), .. dataset], model);
     }
 
     public static string FormatLabels(IEnumerable<string> labels) =>

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
@@ -33,6 +34,14 @@ internal static class InitCommand
             "random: train on patches, to translate images at their full size; center or none: scale the middle part, or all (default: by the images' sizes)",
     }.AcceptOnlyFromAmong("center", "none", "random");
 
+    public static readonly Option<double?> Hours = Arguments.Number(
+        "--hours",
+        "Time to train on one device of this machine; trains for some seconds to measure a step (default: about ten minutes)",
+        "hours",
+        0.001,
+        TrainingSize.MaxHours
+    );
+
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(arguments.GetValue(Folder)!));
@@ -55,19 +64,14 @@ internal static class InitCommand
             );
         }
 
-        var (guess, choices) = await GuessAsync(folder, arguments.GetValue(Crop), cancel);
+        var (guess, values, isPack) = await GuessAsync(folder, cancel);
         var task = DatasetKinds.TaskOf(guess.Kind);
-        var text = FirstSweep.Write(
-            name,
-            PathFrom(Path.GetDirectoryName(file)!, folder),
-            task,
-            guess.Images,
-            guess.HeldBack,
-            guess.Subfolders,
-            hasGpus: await LocalMachine.HasGpusAsync(terminal, cancel),
-            choices
-        );
-        var sweep = SweepFile.Parse(file, text);
+        var crop = arguments.GetValue(Crop) ?? (values.All(part => part.HasOneSize) ? "none" : "center");
+        var aspect = crop == "random" ? 1 : values[^1].Aspect;
+        var (hours, hasGpus) = (arguments.GetValue(Hours), await LocalMachine.HasGpusAsync(terminal, cancel));
+        var size = TrainingSize.Choose(task, guess.Images, values[^1].ShortestSide, aspect, hours ?? 1 / 6.0, hasGpus);
+        var choices = ImageChoices.Propose(guess, values, isPack, crop, size.Image);
+        var sweep = SweepFile.Parse(file, Write());
         if (sweep.Errors is [var error, ..])
         {
             throw new CommandException(
@@ -82,7 +86,13 @@ internal static class InitCommand
             return code;
         }
 
-        await System.IO.File.WriteAllTextAsync(file, text, cancel);
+        // GPUs differ too much in speed for an estimate.
+        var measured =
+            hours is not null || hasGpus
+                ? await PlanCommand.MeasureAsync(SweepDefaults.Apply(sweep.Spec), terminal, cancel)
+                : null;
+        size = size with { StepSeconds = measured?.Cost.StepSeconds ?? size.StepSeconds };
+        await System.IO.File.WriteAllTextAsync(file, Write(), cancel);
         if (terminal.Json)
         {
             terminal.WriteJson(new JsonObject { ["file"] = file, ["images"] = images });
@@ -90,19 +100,23 @@ internal static class InitCommand
         }
 
         var shown = Display.FormatPath(file);
+        var time = Display.Format(size.Steps * TimeSpan.FromSeconds(size.StepSeconds));
         terminal.Out.WriteLine(
             $"""
             wrote {shown}: {Purpose(task)}
+            {size.Steps} steps take about {time} on one device; --hours sets another time
               {Display.Program} validate {shown} --preview   shows the first training images
               {Display.Program} run {shown}                  trains on this machine
             """
         );
         return ExitCode.Ok;
+
+        string Write() =>
+            FirstSweep.Write(name, PathFrom(Path.GetDirectoryName(file)!, folder), guess, size, choices, hasGpus);
     }
 
-    private static async Task<(FolderGuess Guess, ImageChoices Choices)> GuessAsync(
+    private static async Task<(FolderGuess Guess, IReadOnlyList<ValueSurvey> Values, bool IsPack)> GuessAsync(
         string folder,
-        string? crop,
         CancellationToken cancel
     )
     {
@@ -110,8 +124,7 @@ internal static class InitCommand
         {
             var guess = await Task.Run(() => FolderGuess.Create(folder), cancel).WaitAsync(cancel);
             var (values, isPack) = await Task.Run(() => guess.Survey(folder), cancel).WaitAsync(cancel);
-            var choices = ImageChoices.Propose(values, isPack, crop, guess.Kind != DatasetKind.LabelledImages);
-            return (guess, choices with { Dataset = [.. FirstSweep.DescribeLabels(guess.Labels), .. choices.Dataset] });
+            return (guess, values, isPack);
         }
         catch (DatasetException e)
         {
@@ -142,47 +155,30 @@ internal static class InitCommand
     }
 }
 
-/// <summary>Writes the sweep file of <c>divco init</c>. Its trial is small enough for two CPU cores.</summary>
+/// <summary>Writes the sweep file of <c>divco init</c>.</summary>
 internal static class FirstSweep
 {
     // A name such as 'no' or 'true' needs quotes, because YAML wouldn't read it as text.
     private static readonly string[] _otherTypes = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
 
-    /// <param name="images">Number of training images. The batch can't be larger.</param>
-    /// <param name="heldBack">Number of test images.</param>
     /// <param name="hasGpus">True if this machine trains on GPUs, which need a different number of shards.</param>
-    /// <param name="choices">Null to leave these settings at their defaults.</param>
     public static string Write(
         string name,
         string path,
-        string task,
-        int images,
-        int heldBack,
-        bool subfolders,
-        bool hasGpus = false,
-        ImageChoices? choices = null
+        FolderGuess guess,
+        TrainingSize size,
+        ImageChoices choices,
+        bool hasGpus
     )
     {
-        // The usual batch size, and the number of images for each sample: 'paired' and 'unpaired' need two.
-        var (usual, needed) = task switch
-        {
-            Tasks.Paired => (8, 2),
-            Tasks.Unpaired => (4, 2),
-            _ => (32, 1),
-        };
-        var batch = usual;
-        while (batch > 1 && batch * needed > images)
-        {
-            batch /= 2;
-        }
-
-        var trial = new TrialSpec { Task = task, BatchSize = batch };
-        var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), hasGpus);
-        var dataset = string.Concat(
-            from line in choices?.Dataset ?? []
-            select $"\n      {line.Field, -30} # {line.Comment}"
-        );
-        var model = string.Join(", ", [.. choices?.Model ?? [], "width: 16"]);
+        var (task, heldBack) = (DatasetKinds.TaskOf(guess.Kind), guess.HeldBack);
+        var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
+        var defaults = SweepDefaults.Apply(new SweepSpec { Trial = trial });
+        var shards = SpeedAdvice.ShardsFor(defaults, hasGpus);
+        var (tau, weight) = (defaults.Trial.Tau, defaults.Trial.LambdaContra);
+        var dataset = string.Concat(from line in choices.Dataset select $"\n      {line.Field, -30} # {line.Comment}");
+        var model = string.Join(", ", [.. choices.Model, $"width: {size.Width}"]);
+        var newer = task == Tasks.Unpaired ? "" : "   # for newer networks, see divco.models in docs/networks.md";
         var evaluation =
             heldBack > 0
                 ? $"\n    # evaluation: {{}}                 # compares checkpoints with {CountText.Format(heldBack, "test image")}"
@@ -193,22 +189,23 @@ internal static class FirstSweep
             kind: Sweep
             metadata: {name: {{Quote(name)}}}
             spec:
-              # parameters:                      # uncomment these three lines to try five weights of the DivCo loss
-              #   lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
+              # parameters:                      # uncomment these four lines to try five settings of the DivCo loss
+              #   lambda_contra: {distribution: log_uniform, min: {{weight * 0.3:G3}}, max: {{weight * 3:G3}}}
+              #   tau: {distribution: log_uniform, min: {{tau * 0.3:G3}}, max: {{tau}}}
               # limits: {max_trials: 5}
               trial:
                 task: {{task}}
                 dataset:
                   name: image-folder
-                  path: {{Quote(path)}}{{(subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
-                model: {{{model}}}   # with a GPU: a larger image_size, and width 64
-                optimizer: {lr: 5e-4, average: 0.999}
-                batch_size: {{batch}}
+                  path: {{Quote(path)}}{{(guess.Subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
+                model: {{{model}}}{{newer}}
+                optimizer: {lr: {{size.LearningRate}}, average: 0.999}
+                batch_size: {{size.Batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices
                 objective: divco                 # for a plain GAN, write none and remove the next line
                 negatives: 4                     # images from distant latents, which an image must differ from
-                steps: 400                       # more steps give better images
-                checkpoint: {every: 100}{{evaluation}}
+                steps: {{size.Steps, -25}} # more steps give better images
+                checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
 
             """;
     }

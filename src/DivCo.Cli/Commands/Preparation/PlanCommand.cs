@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
@@ -103,27 +102,20 @@ internal static class PlanCommand
             return;
         }
 
-        terminal.Out.WriteLine(
-            $"{Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(plan.Devices, "device")}"
+        var table = FormattableString.Invariant(
+            $"""
+            {Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(
+                plan.Devices,
+                "device"
+            )}
+              wall time    {Display.Format(plan.Wall)}
+              device time  {plan.DeviceTime.TotalHours:0.##} h
+              memory       {FormatSize(measured?.MemoryBytes)} per device
+              disk         {FormatSize(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints
+              cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}
+            """
         );
-        terminal.Out.WriteLine($"  wall time    {Display.Format(plan.Wall)}");
-        terminal.Out.WriteLine(
-            string.Create(CultureInfo.InvariantCulture, $"  device time  {plan.DeviceTime.TotalHours:0.##} h")
-        );
-        terminal.Out.WriteLine($"  memory       {FormatSize(measured?.MemoryBytes)} per device");
-        terminal.Out.WriteLine(
-            $"  disk         {FormatSize(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints"
-        );
-        terminal.Out.WriteLine($"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}");
-        foreach (var ground in plan.Explanations)
-        {
-            terminal.Out.WriteLine($"{ground}");
-        }
-
-        foreach (var one in advice)
-        {
-            terminal.Out.WriteLine($"{one}");
-        }
+        terminal.Out.WriteLine(string.Join('\n', [table, .. plan.Explanations, .. advice.Select(one => $"{one}")]));
     }
 
     /// <summary>
@@ -167,11 +159,8 @@ internal static class PlanCommand
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
-    private static async Task<StepMeasurement?> MeasureAsync(
-        SweepSpec spec,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    /// <param name="spec">The spec with its defaults.</param>
+    public static async Task<StepMeasurement?> MeasureAsync(SweepSpec spec, Terminal terminal, CancellationToken cancel)
     {
         var first = SearchMethods
             .Get(spec.Method)

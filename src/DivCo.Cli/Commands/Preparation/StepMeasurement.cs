@@ -94,21 +94,8 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         );
         return new StepMeasurement(
             new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
-            slot.Gpu is { } gpu ? Nvml.Read(gpu.Id)?.UsedBytes : PeakMemory(),
+            slot.Gpu is { } gpu ? Nvml.Read(gpu.Id)?.UsedBytes : Process.GetCurrentProcess().PeakWorkingSet64,
             written?.Manifest.Files.Values.Sum(file => file.Bytes)
         );
-    }
-
-    /// <summary>Returns the peak memory of this process in bytes. Null if the system doesn't report it.</summary>
-    private static long? PeakMemory()
-    {
-        const string Peak = "VmHWM:";
-        var line = File.ReadLines("/proc/self/status")
-            .FirstOrDefault(one => one.StartsWith(Peak, StringComparison.Ordinal));
-        return
-            line is not null
-            && long.TryParse(line[Peak.Length..^2].Trim(), CultureInfo.InvariantCulture, out var kibibytes)
-            ? kibibytes * 1024
-            : null;
     }
 }

@@ -17,6 +17,9 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
     /// <summary>The table that labels the images. Null if there is none.</summary>
     public LabelSource? Labels { get; private init; }
 
+    /// <summary>True if each file holds both images of a pair, so that no folder's name says which one is the input.</summary>
+    public bool AreHalves { get; private init; }
+
     /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
     /// <param name="path">Absolute path of the folder or the pack.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
@@ -38,8 +41,14 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             };
         }
 
-        return Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains))
-            ?? domains
+        if (
+            Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains)) is { } pairs
+        )
+        {
+            return pairs with { AreHalves = domains is null };
+        }
+
+        return domains
             ?? Read(root, request with { Kind = DatasetKind.LabelledImages }, _ => true)
             // A single class with subfolders is more likely a folder around the data set, as archives create it.
             ?? Read(root, request with { Kind = DatasetKind.LabelledImages, Subfolders = true }, layout =>

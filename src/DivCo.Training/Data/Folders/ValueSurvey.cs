@@ -40,6 +40,9 @@ public sealed record ValueSurvey(
 
     public bool HasOneSize { get; init; }
 
+    /// <summary>Share of the values that nearly equal the one before. It's high for drawings and label maps, even in JPEG files.</summary>
+    public double Smooth { get; init; }
+
     /// <summary>True if a channel that would be read as transparency looks like data, such as infrared.</summary>
     [JsonIgnore]
     public bool HasExtraBand => Translucent > 0.5;
@@ -106,6 +109,7 @@ public sealed record ValueSurvey(
         {
             IsIndexed = images.Exists(image => image.IsIndexed),
             Aspect = images.Average(image => (double)image.Size.Width / image.Size.Height),
+            Smooth = images.Average(image => image.Smooth),
             ShortestSide = images.Min(image => image.Size.Shorter),
             HasOneSize = images.TrueForAll(image => image.Size == images[0].Size),
         };
@@ -120,6 +124,7 @@ public sealed record ValueSurvey(
         double Clipped,
         double Translucent,
         double Flat,
+        double Smooth,
         int[] Values,
         bool IsIndexed,
         ImageSize Size
@@ -153,6 +158,7 @@ public sealed record ValueSurvey(
             }
 
             var (low, high) = used.Limits;
+            var smooth = Enumerable.Range(1, plane - 1).Count(i => Math.Abs(numbers[i] - numbers[i - 1]) < white / 64);
             return new(
                 format,
                 TensorPrimitives.Min<float>(numbers),
@@ -160,6 +166,7 @@ public sealed record ValueSurvey(
                 (double)numbers.Count(value => value < low || value > high) / numbers.Length,
                 (double)alpha.Count(value => value > 0 && value < white) / plane,
                 (double)flat / plane,
+                (double)smooth / plane,
                 values.Count <= MostLabels && values.All(value => value >= 0) ? [.. values] : [],
                 image.IsIndexed,
                 image.Size

@@ -1,0 +1,61 @@
+using DivCo.Protocol;
+using DivCo.Training.Rules;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The sizes of the training that <c>divco init</c> writes.</summary>
+/// <param name="StepSeconds">Time of a step on one device, estimated or measured.</param>
+internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, double Hours, double StepSeconds)
+{
+    public const double MaxHours = 1000;
+
+    private const int Checkpoints = 10,
+        LeastSide = 32,
+        MostSide = 1024;
+
+    /// <summary>Steps between two checkpoints, with two significant digits.</summary>
+    public int CheckpointEvery =>
+        (int)Math.Clamp(double.Parse($"{Hours * 3600 / StepSeconds / Checkpoints:G2}"), 1, 1_000_000);
+
+    public int Steps => Checkpoints * CheckpointEvery;
+
+    /// <summary>Narrow networks learn faster with a higher rate. From width 40, it's that of the papers.</summary>
+    public double LearningRate => Math.Max(2e-4, 0.008 / Width);
+
+    /// <summary>Returns the largest images and networks that get enough steps in the given time, or the smallest ones.</summary>
+    /// <param name="images">Number of training images. The batch can't be larger.</param>
+    /// <param name="shortest">Shortest side of the training images. They are enlarged only up to 32 pixels.</param>
+    /// <param name="aspect">Their width divided by their height.</param>
+    public static TrainingSize Choose(string task, int images, int shortest, double aspect, double hours, bool onGpu)
+    {
+        // The sides and widths in the order of their cost, the batch at 32 pixels, and a CPU core's seconds for one condition at width 16.
+        ((int Side, int Width)[] Levels, int Batch, double Seconds) usual = task switch
+        {
+            Tasks.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 8, 0.021),
+            Tasks.Unpaired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.32),
+            _ => ([(32, 8), (32, 16), (32, 32), (64, 32), (64, 64), (64, 128)], 32, 0.0033),
+        };
+        var sizes = Array.ConvertAll(usual.Levels, level => Create(level.Side, level.Width));
+
+        // The papers train 256 pixels at width 64 for about 100,000 steps. Smaller networks need fewer in proportion.
+        return sizes.LastOrDefault(size => size.Steps >= 6 * size.Image.Shorter * size.Width, sizes[0]);
+
+        TrainingSize Create(int side, int width)
+        {
+            side = Math.Clamp(shortest / 4 * 4, LeastSide, side);
+            var image = new ImageSize(Stretch(side, 1 / aspect), Stretch(side, aspect));
+
+            // Pairs and domains take two images for each condition, and their batch shrinks as the images grow.
+            var most = task == Tasks.ClassConditional ? images : Math.Min(images / 2, usual.Batch * LeastSide / side);
+            var batch = 1 << int.Log2(Math.Clamp(most, 1, usual.Batch));
+
+            // The time grows more slowly than the square of the width, because wider layers use a device better. The GPU's speed is a guess.
+            var onCore = usual.Seconds * batch * image.Pixels / (32 * 32) * Math.Pow(width / 16.0, 1.5);
+            return new(image, width, batch, hours, onGpu ? 0.01 + (onCore / 200) : onCore);
+        }
+    }
+
+    /// <summary>Returns a side that is longer by a factor of at least 1. All built-in networks take multiples of 4.</summary>
+    private static int Stretch(int side, double factor) =>
+        Math.Min(MostSide, 4 * (int)Math.Round(Math.Clamp(factor, 1, 8) * side / 4));
+}
