@@ -29,11 +29,6 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
             );
         }
 
-        using var span = ExchangeTelemetry.StartReceiveSpan(call.RequestHeaders.GetValue("traceparent"));
-        span?.SetTag("divco.device.id", quorum.Members[mailbox.Rank])
-            .SetTag("divco.exchange.peer", quorum.Members[from])
-            .SetTag("divco.epoch", quorum.Epoch);
-
         await call.WriteResponseHeadersAsync([]);
         mailbox.Post(from, hello);
 

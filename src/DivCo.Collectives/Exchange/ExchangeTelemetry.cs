@@ -142,15 +142,6 @@ public static class ExchangeTelemetry
             .StartActivity($"exchange {_collectives[(int)collective].Value}")
             ?.SetTag("divco.update", operation.Update)
             .SetTag("divco.bucket", operation.Bucket);
-
-    /// <summary>
-    /// Starts the span for receiving a peer's stream. Its parent is the span of the peer's training, whose id is in a request header.
-    /// </summary>
-    /// <param name="traceparent">The W3C Trace Context header of the request. Null if the peer's training isn't traced.</param>
-    internal static Activity? StartReceiveSpan(string? traceparent) =>
-        ActivityContext.TryParse(traceparent, null, isRemote: true, out var peer)
-            ? Source.StartActivity("exchange receive", ActivityKind.Server, peer)
-            : null;
 }
 
 /// <summary>The operations that all ranks of a quorum run together.</summary>

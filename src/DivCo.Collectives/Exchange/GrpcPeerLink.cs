@@ -102,7 +102,7 @@ internal sealed class GrpcPeerLink : IPeerLink
     private Task<AsyncClientStreamingCall<PeerMessage, ExchangeReceipt>> ConnectAsync(CallInvoker peer)
     {
         var started = Stopwatch.GetTimestamp();
-        var options = new CallOptions(CreateHeaders(), cancellationToken: _cut.Token);
+        var options = new CallOptions(_dialer.CreateAuthHeaders(), cancellationToken: _cut.Token);
         return PeerDialer.CallAsync(
             () => peer.AsyncClientStreamingCall(ExchangeCall.Method, null, options),
             GreetAsync,
@@ -158,18 +158,6 @@ internal sealed class GrpcPeerLink : IPeerLink
         }
 
         await stream.CompleteAsync();
-    }
-
-    /// <summary>Returns the request headers: the cluster's key, and the trace context of this rank's training.</summary>
-    private Metadata CreateHeaders()
-    {
-        var headers = _dialer.CreateAuthHeaders();
-        if (Activity.Current is { Recorded: true, Id: { } id })
-        {
-            headers.Add("traceparent", id);
-        }
-
-        return headers;
     }
 
     private void DropOutbox()

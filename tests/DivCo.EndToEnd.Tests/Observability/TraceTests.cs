@@ -25,7 +25,7 @@ public sealed class TraceTests
         // The trace continues through five processes and three stored records. Each span must be a child of the span that caused it.
         await Deadline.Until(
             "all spans to come",
-            () => receiver.Spans.Count(span => span.Name is "exchange receive" or "worker train") >= 4,
+            () => receiver.Spans.Count(span => span.Name == "worker train") >= 2,
             instead: () => Tree(receiver.Spans)
         );
         var spans = receiver.Spans;
@@ -43,10 +43,6 @@ public sealed class TraceTests
             Assert.Contains(spans, span =>
                 span.ParentId == step.SpanId && span.Process == silo && span.Name == "exchange all_reduce"
             );
-
-            // When a worker receives a message, the span for it is a child of the sender's training span.
-            var other = silo == "north" ? "south" : "north";
-            Child(spans, Child(spans, trial, other, "worker train"), silo, "exchange receive");
         }
 
         Assert.Contains(spans, span => span.Name == "checkpoint" && span.TraceId == submit.TraceId);
