@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -6,6 +7,7 @@ namespace DivCo.Training.Checkpoints;
 /// Pauses the training while its output can't be written, for example because a disk is full or read-only. If a writer fails, it closes the gate,
 /// retries, and opens the gate after success. The training checks the gate between steps. Thread-safe.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "The event never creates a wait handle.")]
 public sealed class OutputGate
 {
     private static readonly TimeSpan _firstPause = TimeSpan.FromSeconds(0.5);
@@ -14,7 +16,7 @@ public sealed class OutputGate
 
     private readonly Lock _lock = new();
     private readonly Dictionary<object, string> _obstacles = [];
-    private TaskCompletionSource _open = CreateCompletedSource();
+    private readonly ManualResetEventSlim _open = new(initialState: true);
 
     /// <summary>Output that can't be written, and the reason. Null while the gate is open.</summary>
     public string? Obstacle
@@ -44,10 +46,7 @@ public sealed class OutputGate
         lock (_lock)
         {
             _obstacles[writer] = obstacle;
-            if (_open.Task.IsCompleted)
-            {
-                _open = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            }
+            _open.Reset();
         }
     }
 
@@ -58,7 +57,7 @@ public sealed class OutputGate
         {
             if (_obstacles.Remove(writer) && _obstacles.Count == 0)
             {
-                _open.SetResult();
+                _open.Set();
             }
         }
     }
@@ -67,14 +66,8 @@ public sealed class OutputGate
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
     public void WaitUntilOpen(CancellationToken abort)
     {
-        Task open;
-        lock (_lock)
-        {
-            open = _open.Task;
-        }
-
         var start = Stopwatch.GetTimestamp();
-        open.Wait(abort);
+        _open.Wait(abort);
         Waited += Stopwatch.GetElapsedTime(start);
     }
 
@@ -124,12 +117,5 @@ public sealed class OutputGate
         {
             Open(writer);
         }
-    }
-
-    private static TaskCompletionSource CreateCompletedSource()
-    {
-        var source = new TaskCompletionSource();
-        source.SetResult();
-        return source;
     }
 }
