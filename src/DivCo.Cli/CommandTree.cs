@@ -269,13 +269,6 @@ internal static class CommandTree
                 Arguments.TokenDays,
                 Arguments.TokenFile,
             }.WithAction(invoke, TokenCommand.RunAsync),
-            new ServerCommand(
-                "restore",
-                "Rebuild lost records from the results folder. Takes the options of divco serve, such as --results and --redis."
-            )
-            {
-                RestoreCommand.DryRun,
-            }.WithAction(invoke, RestoreCommand.RunAsync),
             new Command("install-torch", "Install PyTorch 2.10 for divco alone. Your own PyTorch stays as it is.")
             {
                 InstallTorchCommand.Installer,

@@ -18,7 +18,7 @@ internal static class RootHelp
         ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "schema"]),
-        ("Servers", ["serve", "submit", "devices", "token", "certs", "restore"]),
+        ("Servers", ["serve", "submit", "devices", "token", "certs"]),
         ("This machine", ["install-torch", "verify", "cache", "completion"]),
     ];
 

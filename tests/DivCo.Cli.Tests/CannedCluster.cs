@@ -31,9 +31,6 @@ internal sealed class CannedCluster : IAsyncDisposable
     /// <summary>Sweeps returned by a list call. If null, only this cluster's sweep is listed.</summary>
     public List<Sweep>? Listed { get; set; }
 
-    /// <summary>The server's hint in answers to list calls.</summary>
-    public string Hint { get; set; } = "";
-
     public List<string> Calls { get; } = [];
 
     public List<FileChunk> Chunks { get; } = [];

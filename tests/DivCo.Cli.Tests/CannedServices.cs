@@ -56,7 +56,7 @@ internal sealed class CannedSweeps(CannedCluster cluster) : SweepService.SweepSe
     public override Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context) =>
         Task.FromResult(
             request.PageToken.Length == 0
-                ? new ListSweepsResponse { NextPageToken = "more", Hint = cluster.Hint }
+                ? new ListSweepsResponse { NextPageToken = "more" }
                 : new ListSweepsResponse { Sweeps = { cluster.Listed ?? [cluster.Sweep] } }
         );
 

@@ -69,14 +69,6 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_empty_list_says_where_else_results_are()
-    {
-        (_cluster.Listed, _cluster.Hint) = ([], "/results has results of other sweeps");
-        var call = await CallAsync(["list"]);
-        Assert.Equal((0, "no sweeps\n", "/results has results of other sweeps\n"), (call.Code, call.Out, call.Error));
-    }
-
-    [Fact]
     public void Top_shows_sweeps_that_train_first_and_the_newest_first_among_them()
     {
         Sweep[] sweeps =

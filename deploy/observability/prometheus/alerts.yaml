@@ -48,7 +48,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the cluster's records are lost, so it makes no decisions"
-          runbook: "Check the address of Redis first: a wrong one looks the same. Then restore Redis from its backup."
+          runbook: "Restart a control server: the sweeps come back from the results. Then continue those that were running with divco resume."
       - alert: DivcoStorageSlow
         expr: >
           state:orleans_storage_write_seconds:p95_5m > 1

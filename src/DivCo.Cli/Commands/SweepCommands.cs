@@ -159,15 +159,6 @@ internal static class SweepCommands
     {
         using var connection = Connect(arguments);
         var sweeps = await connection.ListSweepsAsync(cancel);
-        if (sweeps.Count == 0)
-        {
-            var answer = await connection.Sweeps.ListAsync(new(), ClusterConnection.WithDeadline(cancel));
-            if (answer.Hint.Length > 0)
-            {
-                terminal.Error.WriteLine(answer.Hint);
-            }
-        }
-
         if (arguments.GetValue(Arguments.Tag) is { Length: > 0 } tag)
         {
             sweeps = [.. sweeps.Where(sweep => sweep.Spec.Tags.Contains(tag))];

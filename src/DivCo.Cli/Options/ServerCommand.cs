@@ -29,13 +29,11 @@ internal sealed class ServerCommand(string name, string description) : Command(n
         }
     }
 
-    /// <param name="fixedValues">Values that override the command line. The keys are those of <see cref="Setting.Key"/>.</param>
-    public static ServerConfiguration Configure(ParseResult parsed, params KeyValuePair<string, string?>[] fixedValues)
+    public static ServerConfiguration Configure(ParseResult parsed)
     {
         var typed =
             from setting in Setting.All
             where parsed.GetResult(setting.Flag) is OptionResult { Implicit: false }
-            where fixedValues.All(value => value.Key != setting.Key)
             select KeyValuePair.Create(setting.Key, setting.IsSwitch ? "true" : parsed.GetValue<string?>(setting.Flag));
         var environment = Environment
             .GetEnvironmentVariables()
@@ -45,7 +43,7 @@ internal sealed class ServerCommand(string name, string description) : Command(n
             ?? (
                 environment.GetValueOrDefault(ServerConfiguration.FileVariable) is { Length: > 0 } named ? named : null
             );
-        return new ServerConfiguration([.. typed, .. fixedValues], environment, file);
+        return new ServerConfiguration([.. typed], environment, file);
     }
 
     /// <exception cref="CommandException">Some settings are invalid. It has an error for each.</exception>

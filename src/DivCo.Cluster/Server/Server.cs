@@ -3,7 +3,6 @@ using System.Runtime.InteropServices;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
@@ -81,12 +80,12 @@ internal static class Server
         await using var records = options.Redis is null
             ? null
             : new RedisRecords(options.Redis, options.Cluster, options.Results);
-        if (records is not null && !await LostRecords.WaitUntilPresent(records, options, certificates))
+        if (records is not null && await records.Open(isReadOnly: options.Role == ServerRole.Gateway) is { } loss)
         {
-            return;
+            warnings = [.. warnings, loss];
         }
 
-        var key = await LoadKey(options);
+        var key = await LoadKey(options, records);
         await using var app = Build(options, certificates, key, records);
         earlyStop.Dispose();
         await Start(app, cancellation);
@@ -109,12 +108,6 @@ internal static class Server
             ];
         }
 
-        var grains = app.Services.GetRequiredService<IGrainFactory>();
-        if (options.Role != ServerRole.Gateway && await UnknownResults.Find(grains, options) is { } unknown)
-        {
-            warnings = [.. warnings, unknown];
-        }
-
         await ReadyFile.Write(options, cancellation);
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Data)]);
         await app.WaitForShutdownAsync(cancellation);
@@ -124,12 +117,12 @@ internal static class Server
     /// Returns the secret key that the cluster's servers share. Servers with certificates and without a data folder don't need a shared key, so
     /// each of them creates its own.
     /// </summary>
-    private static async Task<ClusterKey> LoadKey(ServerOptions options) =>
+    private static async Task<ClusterKey> LoadKey(ServerOptions options, RedisRecords? records) =>
         options switch
         {
             { OpensRecords: true } => ClusterKey.ReadOrCreate(options.Data),
-            { Redis: { } redis, Tls: null } => new(
-                await RedisCheck.GetOrSet(redis, $"{options.Cluster}/{options.Cluster}/key", ClusterKey.CreateToken())
+            { Tls: null } when records is not null => new(
+                await records.GetOrSet($"{options.Cluster}/{options.Cluster}/key", ClusterKey.CreateToken())
             ),
             _ => new(ClusterKey.CreateToken()),
         };
@@ -216,7 +209,7 @@ internal static class Server
             or TlsException
             or ClusterRefusalException
             or TorchUnusableException => e.Message,
-            _ when LostRecords.IsUnreachable(e) => $"--redis: a call failed while the server started: {e.Message}",
+            _ when RedisCheck.IsUnreachable(e) => $"--redis: a call failed while the server started: {e.Message}",
             AggregateException many => many
                 .InnerExceptions.Select(FindEnvironmentError)
                 .FirstOrDefault(reason => reason is not null),
@@ -267,8 +260,8 @@ internal static class Server
 
         if (records is not null)
         {
-            builder.Services.AddSingleton(records).AddHostedService<RecordsWatch>();
-            builder.Services.AddHealthChecks().AddCheck<RecordsHealth>("records", tags: [ServerEndpoints.Ready]);
+            builder.Services.AddSingleton(records).AddHostedService<LostRecords>();
+            builder.Services.AddHealthChecks().AddCheck<LostRecords>("records", tags: [ServerEndpoints.Ready]);
         }
 
         var startup = new StartupCheck();
@@ -382,7 +375,7 @@ internal static class Server
     }
 
     /// <summary>Adds authentication and rate limits to the API.</summary>
-    public static void AddAccess(this IServiceCollection services, ServerOptions options)
+    private static void AddAccess(this IServiceCollection services, ServerOptions options)
     {
         services.AddSingleton<AccessLog>().AddSingleton<RateLimits>();
         services.AddSingleton(provider =>

@@ -14,7 +14,6 @@ namespace DivCo.Cluster.Sweeps;
 /// </summary>
 [ControlPlacement]
 internal sealed class CoordinatorGrain(
-    [PersistentState("coordinator")] IPersistentState<CoordinatorState> head,
     IJournal journal,
     ServerOptions options,
     TimeProvider time,
@@ -25,16 +24,13 @@ internal sealed class CoordinatorGrain(
     private const int MaxRounds = 8;
 
     private readonly LiveTrials _live = new(time, log);
-    private SweepMeter _meter = null!;
+    private readonly StateCount _count = new(ClusterTelemetry.Sweeps);
     private SweepRecord _record = null!;
     private SweepReader _reader = null!;
     private CheckpointCleanup _removal = null!;
     private SweepFiles _files = null!;
     private SweepTimer _timer = null!;
     private bool _isBlocked;
-
-    /// <summary>True if the record was old. It may be from a time when the sweep had ended, and needed no reminder.</summary>
-    private bool _lacksReminder;
 
     /// <summary>The settings of trials that have checkpoints, although the record lacked them. Null until the folder was read.</summary>
     private Dictionary<int, TrialSpec>? _onDisk;
@@ -47,13 +43,12 @@ internal sealed class CoordinatorGrain(
 
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        _meter = new SweepMeter(Id, log);
-        _record = new SweepRecord(Id, head, journal, new DecisionFile(options.GetSweepFolder(Id)), _live.BumpRevision);
+        _record = new SweepRecord(Id, journal, options.GetSweepFolder(Id), log, _live.BumpRevision);
         _reader = new SweepReader(Id, _record, _live, options, GrainFactory);
         _removal = new CheckpointCleanup(Id, options, time, log);
         _files = new SweepFiles(Id, options.GetSweepFolder(Id), MlflowClient.FromEnvironment(), time, log);
         _timer = new SweepTimer(this, Advance);
-        await _record.Open(CatchUp);
+        await _record.Open();
         if (Folder.IsBeingDeleted)
         {
             await Obstacle.TryWrite(DeleteResults, log);
@@ -61,7 +56,7 @@ internal sealed class CoordinatorGrain(
 
         await Obstacle.TryWrite(() => NoteDeleted(Enumerable.Range(0, State.Trials.Count)), log);
         log.LogInformation("{Sweep} is coordinated by this server", Id);
-        _meter.Record(before: null, State);
+        CountState();
         if (!State.IsAtRest())
         {
             _timer.Start();
@@ -70,7 +65,7 @@ internal sealed class CoordinatorGrain(
 
     public override async Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        _meter.StopCounting();
+        _count.SetState(null); // if the grain moves to another silo, that silo counts the sweep
         await _files
             .Flush()
             .WaitAsync(cancellationToken)
@@ -86,19 +81,18 @@ internal sealed class CoordinatorGrain(
         string? source
     )
     {
-        if (State.Spec is not null)
+        await (_record.IsStale ? _record.Open() : Task.CompletedTask);
+        if (_record.IsKnown && State.Spec is not null)
         {
             return State.Spec.Equals(spec)
                 ? null
                 : $"sweep {Id} exists with another spec ({Folder.SpecPath}): {SweepDocument.DescribeDifference(SweepDocument.Write(State.Spec), spec)}";
         }
 
-        if (
-            (
-                State.IsDeleted ? $"sweep {Id} was deleted, and its name can't be used again" : Folder.FindRefusal(spec)
-            ) is
-            { } refusal
-        )
+        var refusal = State.IsDeleted
+            ? $"sweep {Id} was deleted, and its name can't be used again"
+            : Folder.FindRefusal(spec);
+        if (refusal is not null)
         {
             return refusal;
         }
@@ -109,32 +103,22 @@ internal sealed class CoordinatorGrain(
         }
 
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        try
-        {
-            await _record.CatchUp(CatchUp);
-            var found = SweepPlan.MarkDeleted(State, await FindDeleted(Enumerable.Range(0, State.Trials.Count)));
-            await Start(
-                SweepPlan.Submit(found, spec, time.GetUtcNow(), trace) with
-                {
-                    SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
-                    Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
-                    Fresh = fresh,
-                }
-            );
-            return null;
-        }
-        catch
-        {
-            DeactivateOnIdle(); // forget what was read from the folder, so that the next attempt saves it
-            throw;
-        }
+        await Start(
+            SweepControl.Submit(State, spec, time.GetUtcNow(), trace) with
+            {
+                SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
+                Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
+                Fresh = fresh,
+            }
+        );
+        return null;
     }
 
     public async Task<Sweep?> Get(bool withTrials, ulong changedAfter)
     {
-        if (State.Spec is null)
+        if (_record.IsStale || State.IsDeleted)
         {
-            DeactivateOnIdle(); // load the state again at the next call: 'divco restore' may have added the sweep by then
+            DeactivateOnIdle(); // the next call reads the folder again
         }
 
         var sweep = await _reader.GetSweep(withTrials, changedAfter);
@@ -150,7 +134,7 @@ internal sealed class CoordinatorGrain(
 
     public Task<IReadOnlyList<Checkpoint>?> Checkpoints(int trial) => Task.FromResult(_reader.GetCheckpoints(trial));
 
-    public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepPlan.Stop(state, trial), null));
+    public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepControl.Stop(state, trial), null));
 
     public async Task<SweepChange> Resume(int? trial, string? trace, bool inexact, bool fresh)
     {
@@ -158,7 +142,7 @@ internal sealed class CoordinatorGrain(
         var needsRepair =
             named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
             && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, state => SweepPlan.Resume(state, trial, trace, inexact, fresh, needsRepair));
+        return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, fresh, needsRepair));
     }
 
     public Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits, int? priority) =>
@@ -230,7 +214,7 @@ internal sealed class CoordinatorGrain(
     {
         if (State.IsAtRest())
         {
-            _record.CompleteDecisions();
+            await _record.CompleteCopy();
             await _timer.Stop();
         }
     }
@@ -250,43 +234,17 @@ internal sealed class CoordinatorGrain(
         return await Task.Run(folder.EndDeletion);
     }
 
-    /// <summary>Returns those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>
-    private Task<List<int>> FindDeleted(IEnumerable<int> trials)
-    {
-        var (folder, state) = (Folder, State);
-        return Task.Run(() =>
-            trials.Distinct().Where(index => !state.Trials[index].IsDeleted && folder.IsDeleted(index)).ToList()
-        );
-    }
-
+    /// <summary>Updates those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>
     private async Task NoteDeleted(IEnumerable<int> trials)
     {
-        if (await FindDeleted(trials) is { Count: > 0 } deleted)
+        var (folder, state) = (Folder, State);
+        var deleted = await Task.Run(() =>
+            trials.Distinct().Where(index => !state.Trials[index].IsDeleted && folder.IsDeleted(index)).ToList()
+        );
+        if (deleted.Count > 0)
         {
-            await Write(SweepPlan.MarkDeleted(State, deleted));
+            await Write(SweepControl.MarkDeleted(State, deleted));
             await _removal.ReleaseSources(State, deleted);
-        }
-    }
-
-    /// <summary>Adds the decisions that only the sweep's folder has to a record that is missing or old.</summary>
-    private CoordinatorState CatchUp(CoordinatorState recorded, long lastTurn)
-    {
-        try
-        {
-            var current = new SweepResults(Id, options).CatchUp(recorded, lastTurn);
-            log.LogWarning("{Sweep}: its record was older than its results folder; continuing from the folder", Id);
-            _lacksReminder = true;
-            return current;
-        }
-        catch (InvalidDataException e)
-        {
-            log.LogWarning(
-                "{Sweep}: its record is older than its results folder, and {Problem}; the trials continue from their checkpoints, and a copy of the file is {Copy}",
-                Id,
-                e.Message,
-                new DecisionFile(options.GetSweepFolder(Id)).KeepCopy(lastTurn)
-            );
-            return recorded;
         }
     }
 
@@ -297,9 +255,9 @@ internal sealed class CoordinatorGrain(
     {
         try
         {
-            await (_lacksReminder ? _timer.RegisterReminder() : Task.CompletedTask);
-            _lacksReminder = false;
-            _onDisk ??= await Task.Run(() => new SweepResults(Id, options).FindTrials(State.Trials.Count));
+            await _timer.RegisterReminder(); // an old record may be from a time when the sweep had ended, and needed none
+            var (folder, count) = (options.GetSweepFolder(Id), State.Trials.Count);
+            _onDisk ??= await Task.Run(() => TrialAdoption.FindTrials(folder, count));
             for (var round = 0; round < MaxRounds && (round == 0 || _live.HasUpdates(State.Live())); round++)
             {
                 var reports = await _live.SendOrders([.. State.Live()], trial =>
@@ -319,7 +277,7 @@ internal sealed class CoordinatorGrain(
                     await (next.Trials[index].Origin is { } origin ? _removal.Keep(origin) : Task.CompletedTask);
                 }
 
-                await Write(next, known);
+                await Write(next);
                 await (ended.Count > 0 ? _removal.ReleaseSources(State, ended) : Task.CompletedTask);
                 await Write(await _removal.Delete(State));
             }
@@ -380,10 +338,7 @@ internal sealed class CoordinatorGrain(
         }
     }
 
-    /// <param name="known">
-    /// The previous state with the trials' new reports, on which the decision is based. Null if a user asked for the change.
-    /// </param>
-    private async Task Write(CoordinatorState next, CoordinatorState? known = null)
+    private async Task Write(CoordinatorState next)
     {
         if (!SweepPlan.IsDecision(State, next))
         {
@@ -397,10 +352,7 @@ internal sealed class CoordinatorGrain(
             .SetTag("divco.reason", next.Reason);
         try
         {
-            await _record.Write(
-                next.Trace == before.Trace || span is null ? next : next with { Trace = span.Id },
-                known
-            );
+            await _record.Write(next.Trace == before.Trace || span is null ? next : next with { Trace = span.Id });
         }
         catch (Exception e) when (Obstacle.FromException(e) is null)
         {
@@ -410,67 +362,15 @@ internal sealed class CoordinatorGrain(
             throw;
         }
 
-        _meter.Record(before, State);
+        CountState();
+        if (next.Spec is not null && (before.Spec is null || before.Phase != next.Phase))
+        {
+            log.LogInformation("{Sweep}: {Phase}, {Reason}", Id, next.Phase, next.Reason);
+        }
     }
-}
 
-/// <summary>
-/// The timer that wakes a sweep's grain every second while there is something to do.
-/// After a crash, an Orleans reminder activates the grain again on another silo.
-/// </summary>
-internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
-{
-    private const string Reminder = "advance";
-
-    /// <summary>Interval of the reminder. If a silo dies, its sweeps continue on another silo after this time at the latest.</summary>
-    private static readonly TimeSpan _afterCrash = TimeSpan.FromSeconds(10);
-
-    private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
-
-    private IGrainTimer? _timer;
-
-    public Task RegisterReminder() => grain.RegisterOrUpdateReminder(Reminder, _afterCrash, _afterCrash);
-
-    public void Start() =>
-        _timer ??= grain.RegisterGrainTimer(
-            _ => onWake(),
-            new GrainTimerCreationOptions(TimeSpan.Zero, _period) { KeepAlive = true }
+    private void CountState() =>
+        _count.SetState(
+            State.Spec is null || State.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(State.Phase)
         );
-
-    /// <summary>
-    /// Wakes the grain as soon as it has finished its current work. Several calls
-    /// in the meantime wake it only once. Does nothing if the timer was stopped.
-    /// </summary>
-    public void Notify() => _timer?.Change(TimeSpan.Zero, _period);
-
-    /// <summary>Stops the timer and the reminder. Called when the sweep has nothing left to do.</summary>
-    public async Task Stop()
-    {
-        _timer?.Dispose();
-        _timer = null;
-        if (await grain.GetReminder(Reminder) is { } reminder)
-        {
-            await grain.UnregisterReminder(reminder);
-        }
-    }
-}
-
-/// <summary>Metrics and log lines about one sweep, for as long as its grain is active on this silo.</summary>
-internal sealed class SweepMeter(string id, ILogger log)
-{
-    private readonly StateCount _count = new(ClusterTelemetry.Sweeps);
-
-    /// <param name="before">The state before the change. Null if nothing changed and the state was just loaded.</param>
-    public void Record(CoordinatorState? before, CoordinatorState now)
-    {
-        _count.SetState(now.Spec is null || now.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(now.Phase));
-        if (before is not null && now.Spec is not null && (before.Spec is null || before.Phase != now.Phase))
-        {
-            ClusterTelemetry.CountSweepTransition(ClusterTelemetry.ToSnakeCase(now.Phase), SweepPlan.GetCause(now));
-            log.LogInformation("{Sweep}: {Phase}, {Reason}", id, now.Phase, now.Reason);
-        }
-    }
-
-    /// <summary>Removes the sweep from this silo's metrics. If the sweep's grain moves to another silo, that silo counts the sweep.</summary>
-    public void StopCounting() => _count.SetState(null);
 }

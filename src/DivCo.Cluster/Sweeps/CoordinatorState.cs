@@ -9,7 +9,6 @@ namespace DivCo.Cluster.Sweeps;
 /// The stored state of a sweep: everything that its decisions depend on. Each
 /// decision is saved here before it's carried out. See <see cref="SweepRecord"/>.
 /// </summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CoordinatorState
 {
     /// <summary>The complete spec, with defaults applied. Null if no sweep was submitted under this id.</summary>
@@ -30,6 +29,8 @@ public sealed record CoordinatorState
     /// <summary>Why the sweep has to stop. Null if it continues.</summary>
     public string? StopReason { get; init; }
 
+    /// <summary>The trials. They are stored separately, see <see cref="SweepBatch"/>.</summary>
+    [JsonIgnore]
     public IReadOnlyList<TrialRecord> Trials { get; init; } = [];
 
     /// <summary>Checkpoints that the sweep no longer keeps. Their folders still have to be deleted.</summary>
@@ -50,15 +51,6 @@ public sealed record CoordinatorState
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
     public IReadOnlyList<RequestedTrial> RequestedTrials { get; init; } = [];
 
-    /// <summary>Version number of each stored page (1,000 trials). Used only to load the pages, see <see cref="SweepRecord"/>.</summary>
-    public IReadOnlyList<long> Pages { get; init; } = [];
-
-    /// <summary>Number of the last journal batch that the stored state includes.</summary>
-    public long Batch { get; init; }
-
-    /// <summary>Length of decisions.jsonl, in bytes, when this state was stored. Used only to load the state.</summary>
-    public long DecisionBytes { get; init; }
-
     /// <summary>
     /// Time of the last decision. Time limits are checked against this time, not against the clock, so that decisions can be replayed.
     /// </summary>
@@ -72,9 +64,6 @@ public sealed record CoordinatorState
 
     /// <summary>True to train every trial, even if it could reuse the results of an earlier one.</summary>
     public bool Fresh { get; init; }
-
-    /// <summary>Number of the last turn (round of decisions) that this record took from decisions.jsonl. 0 if it took none.</summary>
-    public long EarlierTurns { get; init; }
 }
 
 /// <summary>A trial that a user asked for.</summary>
@@ -83,11 +72,9 @@ public sealed record CoordinatorState
 /// The checkpoint from which the trial starts. Parameters that the user didn't set are then
 /// copied from the trial that wrote the checkpoint. Null if the trial starts at step 0.
 /// </param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record RequestedTrial(Struct Parameters, TrialOrigin? Origin = null);
 
 /// <summary>A checkpoint that the sweep no longer keeps. Its folder has to be deleted.</summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record DroppedCheckpoint(int Trial, string Name);
 
 public enum SweepPhase
@@ -100,7 +87,6 @@ public enum SweepPhase
 }
 
 /// <summary>The coordinator's record of one trial.</summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialRecord
 {
     /// <summary>
@@ -201,7 +187,6 @@ public sealed record TrialRecord
 
     /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>
     [JsonIgnore]
-    [field: NonSerialized]
     public TrialSpec? Resolved { get; init; }
 }
 
@@ -211,6 +196,15 @@ internal static class SweepPhases
     public static bool IsLive(this TrialPhase phase) => phase is TrialPhase.Queued or TrialPhase.Running;
 
     public static IEnumerable<TrialRecord> Live(this CoordinatorState state) => TrialList.From(state.Trials).Live;
+
+    /// <summary>Returns the state with these trials instead of those with the same indices. New trials are added at the end.</summary>
+    public static CoordinatorState With(this CoordinatorState state, IEnumerable<TrialRecord> changed) =>
+        changed.ToList() is { Count: > 0 } trials
+            ? state with
+            {
+                Trials = TrialList.From(state.Trials).With(trials),
+            }
+            : state;
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>

@@ -18,10 +18,10 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     private const int PolledPerSecond = 100;
 
     /// <summary>
-    /// A revision is the number of the last journal batch, followed by this many bits that count the changes since then.
+    /// A revision is the number of the last saved turn, followed by this many bits that count the changes since then.
     /// At five changes per second, 28 bits last for more than a year. A double can still represent every revision exactly.
     /// </summary>
-    private const int BitsBetweenBatches = 28;
+    private const int BitsBetweenTurns = 28;
 
     private readonly Dictionary<int, TrialReport> _reports = [];
     private readonly Dictionary<int, long> _revisions = [];
@@ -47,10 +47,10 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     public bool HasChanged(int trial, ulong after) => after > (ulong)Revision || (ulong)RevisionOf(trial) > after;
 
     /// <summary>Gives the sweep and these trials a new revision.</summary>
-    /// <param name="batch">Number of the latest journal batch of the sweep. 0 if nothing was written.</param>
-    public void BumpRevision(long batch, IEnumerable<int> trials)
+    /// <param name="turn">Number of the latest saved turn of the sweep. 0 if nothing was written.</param>
+    public void BumpRevision(long turn, IEnumerable<int> trials)
     {
-        Revision = Math.Max(Revision + 1, batch << BitsBetweenBatches);
+        Revision = Math.Max(Revision + 1, turn << BitsBetweenTurns);
         _first ??= Revision;
         foreach (var trial in trials)
         {
@@ -79,9 +79,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     {
         var silence = TimeSpan.FromSeconds(Math.Max(1, live.Count / PolledPerSecond)) - TimeSpan.FromMilliseconds(100);
         var due = live.Where(trial =>
-                _notified.Contains(trial.Index)
-                || !_sentOrders.TryGetValue(trial.Index, out var sent)
-                || sent != OrderOf(trial)
+                HasUpdate(trial)
                 || !_answeredAt.TryGetValue(trial.Index, out var answeredAt)
                 || time.GetElapsedTime(answeredAt) >= silence
             )
@@ -96,12 +94,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     }
 
     /// <summary>Returns true if a live trial hasn't received its current instructions yet, or has reported a change.</summary>
-    public bool HasUpdates(IEnumerable<TrialRecord> live) =>
-        live.Any(trial =>
-            !_sentOrders.TryGetValue(trial.Index, out var sent)
-            || sent != OrderOf(trial)
-            || _notified.Contains(trial.Index)
-        );
+    public bool HasUpdates(IEnumerable<TrialRecord> live) => live.Any(HasUpdate);
 
     /// <summary>Polls all live trials, unless that was done a moment ago.</summary>
     public async Task Refresh(IReadOnlyList<TrialRecord> live, Func<TrialRecord, Task<TrialReport>> status)
@@ -155,11 +148,16 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
 
         if (changed.Count > 0)
         {
-            BumpRevision(batch: 0, changed.Select(entry => entry.Key));
+            BumpRevision(turn: 0, changed.Select(entry => entry.Key));
         }
 
         return reports;
     }
+
+    private bool HasUpdate(TrialRecord trial) =>
+        _notified.Contains(trial.Index)
+        || !_sentOrders.TryGetValue(trial.Index, out var sent)
+        || sent != OrderOf(trial);
 
     private static (int, bool, int, string?) OrderOf(TrialRecord trial) =>
         (trial.Run, trial.Stop, trial.Checkpoints.Count, trial.Checkpoints.LastOrDefault()?.Name);

@@ -1,6 +1,3 @@
-using System.Buffers.Binary;
-using System.Security.Cryptography;
-using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
@@ -89,17 +86,13 @@ internal static class SweepExtension
         }
 
         next.Limits.MaxTrials += moreTrials + CountOutside(state, next);
-        return
-            (
-                SweepPlan.FindResumeRefusal(state with { Spec = next }, null)
-                ?? Join(SweepSpecRules.Check(next).Concat(Check(state, next)))
-                ?? CheckTrialLimit(state, next, 0)
-                ?? CheckFailureLimit(state, next)
-                ?? (moreTrials > 0 ? CheckExhausted(state, next) : null)
-            )
-                is { } refusal
-            ? (null, refusal)
-            : ApplySpec(state, next);
+        var refusal = SweepControl.FindResumeRefusal(state with { Spec = next }, null)
+            ?? Join(SweepSpecRules.Check(next).Concat(Check(state, next)))
+            ?? CheckTrialLimit(state, next, 0)
+            ?? CheckFailureLimit(state, next)
+            ?? (moreTrials > 0 ? CheckExhausted(state, next) : null)
+            ?? CheckExistingTrials(state, next);
+        return refusal is null ? (SweepControl.Reopen(state with { Spec = next }, "extended"), null) : (null, refusal);
     }
 
     /// <summary>
@@ -137,25 +130,27 @@ internal static class SweepExtension
             ? $"{CountText.Format(SweepPlan.CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}), so the sweep would stop immediately; resume the sweep first to retry them, or raise limits.max_failed"
             : null;
 
-    private static string? FindMissingValue(CoordinatorState state, Struct given) =>
-        given.Fields.Count == 0 && state.Spec!.Parameters.Count > 0
+    /// <summary>Returns why a request for trials that start at step 0 is incomplete. Null if it isn't.</summary>
+    private static string? FindMissingValue(CoordinatorState state, AddTrialsRequest request)
+    {
+        if (request.HasSteps)
+        {
+            return "--steps needs --from: a trial that starts at step 0 must have the sweep's number of steps, so that it can be compared with the others";
+        }
+
+        return request.Parameters.Count == 0 && state.Spec!.Parameters.Count > 0
             ? $"give at least one value, such as {state.Spec.Parameters.Keys.Order(StringComparer.Ordinal).First()}=...; to let the search choose all values, run divco extend"
             : null;
-
-    /// <summary>Returns the sweep with its new spec. Refuses a spec that would change the settings of an existing trial.</summary>
-    private static (CoordinatorState? State, string? Refusal) ApplySpec(CoordinatorState state, SweepSpec spec)
-    {
-        var changed = state.Trials.FirstOrDefault(trial =>
-            TrialHash.Of(SweepPlan.Resolve(spec, trial with { Resolved = null }))
-            != TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial))
-        );
-        return changed is not null
-            ? (
-                null,
-                $"trial {changed.Index} would get different settings with this spec; keep the trial's old values in the lists under parameters"
-            )
-            : (SweepPlan.Reopen(state with { Spec = spec }, "extended"), null);
     }
+
+    /// <summary>Refuses a spec that would change the settings of an existing trial.</summary>
+    private static string? CheckExistingTrials(CoordinatorState state, SweepSpec spec) =>
+        (
+            from trial in state.Trials
+            let changed = SweepPlan.Resolve(spec, trial with { Resolved = null })
+            where TrialHash.Of(changed) != TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial))
+            select $"trial {trial.Index} would get different settings with this spec; keep the trial's old values in the lists under parameters"
+        ).FirstOrDefault();
 
     /// <summary>Finds errors in the parameter values that a user chose for a new trial.</summary>
     /// <param name="given">Values of searched parameters, by path. The search chooses the other parameters.</param>
@@ -198,51 +193,27 @@ internal static class SweepExtension
 
         var (origin, missing) = request.HasFrom
             ? FindOrigin(state, request, given)
-            : (
-                null,
-                request.HasSteps
-                    ? "--steps needs --from: a trial that starts at step 0 must have the sweep's number of steps, so that it can be compared with the others"
-                    : null
-            );
-        if (
-            (
-                SweepPlan.FindResumeRefusal(state, null)
-                ?? missing
-                ?? (origin is null ? FindMissingValue(state, given) : null)
-                ?? Join(origin is null ? Check(state, given) : Check(state, given, origin))
-                ?? CheckTrialLimit(state, state.Spec!, seeds)
-                ?? CheckFailureLimit(state, state.Spec!)
-            ) is
-            { } refusal
-        )
+            : (null, FindMissingValue(state, request));
+        var refusal = SweepControl.FindResumeRefusal(state, null)
+            ?? missing
+            ?? Join(origin is null ? Check(state, given) : Check(state, given, origin))
+            ?? CheckTrialLimit(state, state.Spec!, seeds)
+            ?? CheckFailureLimit(state, state.Spec!);
+        if (refusal is not null)
         {
             return (null, refusal);
         }
 
-        var wanted = Enumerable
-            .Range(0, seeds)
-            .Select(number =>
-            {
-                var one = given.Clone();
-                if (number > 0)
-                {
-                    one.Fields["seed"] = Value.ForNumber(
-                        DeriveSeed(state.Spec!.Seed + (ulong)(state.Trials.Count + state.RequestedTrials.Count), number)
-                    );
-                }
+        var seed = state.Spec!.Seed + (ulong)(state.Trials.Count + state.RequestedTrials.Count);
+        List<RequestedTrial> wanted = [.. state.RequestedTrials, new(given, origin)];
+        for (var number = 1; number < seeds; number++)
+        {
+            var other = given.Clone();
+            other.Fields["seed"] = TrialSearch.DeriveSeed($"seed={seed}\nrestart={number}\n");
+            wanted.Add(new(other, origin));
+        }
 
-                return new RequestedTrial(one, origin);
-            });
-        return (
-            SweepPlan.Reopen(
-                state with
-                {
-                    RequestedTrials = [.. state.RequestedTrials, .. wanted],
-                },
-                "a user added a trial"
-            ),
-            null
-        );
+        return (SweepControl.Reopen(state with { RequestedTrials = wanted }, "a user added a trial"), null);
     }
 
     /// <summary>Returns the checkpoint that a new trial will start from, or the reason for refusing it.</summary>
@@ -262,26 +233,19 @@ internal static class SweepExtension
         var checkpoint = request.HasFromStep
             ? trial.Checkpoints.LastOrDefault(entry => entry.Step == request.FromStep)
             : trial.Checkpoints.LastOrDefault();
-        return checkpoint is null
-                ? (
-                    null,
-                    $"--from {request.From}{(request.HasFromStep ? $"@{request.FromStep}" : "")}: no such checkpoint; steps with a checkpoint: {string.Join(", ", trial.Checkpoints.Select(entry => $"{entry.Step}").DefaultIfEmpty("none"))}"
-                )
-            : steps <= checkpoint.Step
-                ? (
-                    null,
-                    $"--steps: {steps} must be greater than {checkpoint.Step}, the step at which the new trial starts"
-                )
+        if (checkpoint is null)
+        {
+            var named = request.HasFromStep ? $"{request.From}@{request.FromStep}" : $"{request.From}";
+            var kept = string.Join(", ", trial.Checkpoints.Select(entry => $"{entry.Step}").DefaultIfEmpty("none"));
+            return (null, $"--from {named}: no such checkpoint; steps with a checkpoint: {kept}");
+        }
+
+        return steps <= checkpoint.Step
+            ? (null, $"--steps: {steps} must be greater than {checkpoint.Step}, the step at which the new trial starts")
             : (SweepPlan.CreateOrigin(trial, checkpoint), null);
     }
 
     /// <summary>Finds errors in the values of a trial that starts from a checkpoint. Such a trial may change any field.</summary>
     private static IEnumerable<Violation> Check(CoordinatorState state, Struct given, TrialOrigin origin) =>
         SweepSpecRules.Check(StartFields.Vary(state.Spec!, state.Trials[origin.Trial].Parameters.Fields, given.Fields));
-
-    /// <summary>Returns another seed for an added trial. It has only 53 bits, because parameter values are stored as doubles.</summary>
-    private static ulong DeriveSeed(ulong seed, int number) =>
-        BinaryPrimitives.ReadUInt64LittleEndian(
-            SHA256.HashData(Encoding.ASCII.GetBytes($"seed={seed}\nrestart={number}\n"))
-        ) >> 11;
 }

@@ -21,19 +21,6 @@ internal static class SweepPlan
             Trace = trace,
         };
 
-    /// <summary>Returns the record of a sweep that a user submits. If its folder has unfinished trials, they continue.</summary>
-    /// <param name="found">The sweep according to its folder. It has no spec if the folder is new.</param>
-    public static CoordinatorState Submit(CoordinatorState found, SweepSpec spec, DateTimeOffset now, string? trace)
-    {
-        if (found.Spec is null)
-        {
-            return Create(spec, now, trace);
-        }
-
-        var state = found with { Spec = spec, DecidedAt = now, Trace = trace };
-        return state.Phase == SweepPhase.Succeeded ? Reopen(state, "submitted again") : Resume(state, index: null);
-    }
-
     /// <summary>Updates the sweep with the reports of its trials. Reports about an earlier run are ignored.</summary>
     public static CoordinatorState ApplyReports(CoordinatorState state, IReadOnlyDictionary<int, TrialReport> reports)
     {
@@ -42,9 +29,9 @@ internal static class SweepPlan
             return state;
         }
 
-        var (known, toDelete) = (TrialList.From(state.Trials), state.CheckpointsToDelete.ToList());
+        var toDelete = state.CheckpointsToDelete.ToList();
         var trials = reports
-            .Keys.Select(index => known[index])
+            .Keys.Select(index => state.Trials[index])
             .Select(trial =>
             {
                 var report = reports[trial.Index];
@@ -97,11 +84,11 @@ internal static class SweepPlan
                 };
             })
             .ToList();
-        return state with { Trials = known.With(trials), CheckpointsToDelete = [.. toDelete.Distinct()] };
+        return state.With(trials) with { CheckpointsToDelete = [.. toDelete.Distinct()] };
     }
 
     /// <summary>Forgets the results of a trial that a user has started over.</summary>
-    public static TrialRecord StartOver(TrialRecord trial, uint firstEpoch) =>
+    private static TrialRecord StartOver(TrialRecord trial, uint firstEpoch) =>
         trial with
         {
             FirstEpoch = firstEpoch,
@@ -135,11 +122,14 @@ internal static class SweepPlan
         ];
         var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved);
         var toDelete = dropped.Concat(unlisted.Where(entry => entry.IsBorrowed));
-        return state with
+        return state.With([
+            trial with
+            {
+                Checkpoints = ledger,
+                Values = MergeValues(state.Spec!, trial.Values, ledger),
+            },
+        ]) with
         {
-            Trials = TrialList
-                .From(state.Trials)
-                .With([trial with { Checkpoints = ledger, Values = MergeValues(state.Spec!, trial.Values, ledger) }]),
             CheckpointsToDelete =
             [
                 .. state.CheckpointsToDelete.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name))),
@@ -178,27 +168,6 @@ internal static class SweepPlan
     public static TrialOrigin CreateOrigin(TrialRecord trial, CheckpointEntry checkpoint) =>
         new(trial.Index, checkpoint.Name, checkpoint.Step, checkpoint.StateSha256);
 
-    /// <summary>Takes note of trials that a user has deleted. Unfinished ones count as stopped early, so that the sweep can succeed without them.</summary>
-    public static CoordinatorState MarkDeleted(CoordinatorState state, IEnumerable<int> trials)
-    {
-        return state with
-        {
-            Trials = TrialList.From(state.Trials).With([.. trials.Select(index => Mark(state.Trials[index]))]),
-        };
-
-        static TrialRecord Mark(TrialRecord trial)
-        {
-            var deleted = trial with { IsDeleted = true, Checkpoints = [] };
-            return trial switch
-            {
-                // Only a deletion without a server can hit such a trial, if sweep.json was out of date.
-                _ when trial.Phase.IsLive() => trial with { Stop = true },
-                { Phase: TrialPhase.Succeeded } or { HasDiverged: true } or { Halt: TrialHalt.Time } => deleted,
-                _ => deleted with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop },
-            };
-        }
-    }
-
     /// <summary>
     /// Makes the sweep's next decisions. Resumes or creates trials until enough of them are running, and ends the sweep when nothing is left to do.
     /// </summary>
@@ -214,7 +183,7 @@ internal static class SweepPlan
         var spec = state.Spec!;
         if (state.StopReason is null && HasTooManyFailures(state, spec))
         {
-            state = Stop(
+            state = SweepControl.Stop(
                 state,
                 $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(IsFailure).Reason}"
             );
@@ -257,26 +226,17 @@ internal static class SweepPlan
             return null;
         }
 
-        return state with
-        {
-            Trials = trials.With([trial with { Resolved = Resolve(state.Spec!, trial) }]),
-            RequestedTrials = ReferenceEquals(trial, drawn)
-                ? [.. state.RequestedTrials.Skip(1)]
-                : state.RequestedTrials,
-        };
+        state = state.With([trial with { Resolved = Resolve(state.Spec!, trial) }]);
+        return ReferenceEquals(trial, drawn)
+            ? state with
+            {
+                RequestedTrials = [.. state.RequestedTrials.Skip(1)],
+            }
+            : state;
     }
 
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
     public static CoordinatorState End(CoordinatorState state) => End(state, TrialSearch.MaxTrials(state));
-
-    /// <summary>Returns the reason for the sweep's phase in one word, for metrics.</summary>
-    public static string GetCause(CoordinatorState state) =>
-        state.Phase switch
-        {
-            SweepPhase.Running => state.Trials.Count == 0 ? "submitted" : "resumed",
-            SweepPhase.Succeeded => "completed",
-            _ => HasTooManyFailures(state, state.Spec!) ? "failures" : "asked",
-        };
 
     /// <summary>Counts failed trials. Doesn't count trials that diverged, because their settings are at fault, not the cluster.</summary>
     public static int CountFailures(CoordinatorState state) => state.Trials.Count(IsFailure);
@@ -292,8 +252,7 @@ internal static class SweepPlan
     /// Returns true if the new state must be saved. That isn't necessary if only steps and losses changed, because the trials store those too.
     /// </summary>
     public static bool IsDecision(CoordinatorState before, CoordinatorState after) =>
-        (before.Spec is null) != (after.Spec is null)
-        || before.Phase != after.Phase
+        before.Phase != after.Phase
         || before.Reason != after.Reason
         || before.StopReason != after.StopReason
         || !ReferenceEquals(before.Spec, after.Spec)
@@ -308,164 +267,6 @@ internal static class SweepPlan
         from trial in TrialList.From(after.Trials).ChangedSince(TrialList.From(before.Trials))
         where trial.Index >= before.Trials.Count || IsDecision(before.Trials[trial.Index], trial)
         select trial.Index;
-
-    /// <summary>Stops the whole sweep. Trials that are training save a checkpoint first.</summary>
-    public static CoordinatorState Stop(CoordinatorState state, string reason) =>
-        state.Phase.HasEnded()
-            ? state
-            : state with
-            {
-                Phase = SweepPhase.Stopping,
-                Reason = reason,
-                StopReason = reason,
-                Trials = [.. state.Trials.Select(trial => trial.Phase.IsLive() ? trial with { Stop = true } : trial)],
-            };
-
-    /// <summary>Stops one trial, or the whole sweep if <paramref name="index"/> is null.</summary>
-    public static CoordinatorState Stop(CoordinatorState state, int? index) =>
-        index is { } one ? StopTrial(state, one) : Stop(state, "stopped on request");
-
-    /// <summary>
-    /// Resumes one trial, or the whole sweep if <paramref name="index"/> is null. Returns a refusal if that isn't possible now.
-    /// </summary>
-    /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
-    /// <param name="inexact">True to let trials continue from checkpoints of another hardware class or arithmetic, if they have to.</param>
-    /// <param name="fresh">True to let the queued trials start over if they can't continue. Trials that can continue do so.</param>
-    /// <param name="needsRepair">True if the trial has succeeded, but its last checkpoint is gone or damaged. It then repeats its last steps.</param>
-    public static (CoordinatorState? Next, string? Refusal) Resume(
-        CoordinatorState state,
-        int? index,
-        string? trace,
-        bool inexact,
-        bool fresh = false,
-        bool needsRepair = false
-    )
-    {
-        // A queued trial needs no new run, only the decision.
-        var isQueued = (inexact || fresh) && index is { } one && state.Trials[one].Phase == TrialPhase.Queued;
-        if (!isQueued && !needsRepair && FindResumeRefusal(state, index) is { } refusal)
-        {
-            return (null, refusal);
-        }
-
-        state = isQueued ? state : Resume(state, index);
-        var mayStartOver = state
-            .Live()
-            .Where(trial => fresh && trial.Phase == TrialPhase.Queued && trial.Index == (index ?? trial.Index))
-            .Select(trial => trial with { MayStartOver = true });
-        return (
-            state with
-            {
-                Trace = trace ?? state.Trace,
-                Inexact = inexact || state.Inexact,
-                Trials = TrialList.From(state.Trials).With([.. mayStartOver]),
-            },
-            null
-        );
-    }
-
-    public static CoordinatorState StopTrial(CoordinatorState state, int index) =>
-        state with
-        {
-            Trials =
-            [
-                .. state.Trials.Select(trial =>
-                    trial.Index != index ? trial
-                    : trial.Phase == TrialPhase.Paused
-                        ? trial with
-                        {
-                            Phase = TrialPhase.Stopped,
-                            Reason = "stopped on request while it was paused",
-                            Halt = TrialHalt.None,
-                        }
-                    : trial.Phase.IsLive() ? trial with { Stop = true, Halt = TrialHalt.None }
-                    : trial
-                ),
-            ],
-        };
-
-    /// <summary>Returns the reason why the sweep, or the trial with this index, can't be resumed now. Null if it can.</summary>
-    public static string? FindResumeRefusal(CoordinatorState state, int? index)
-    {
-        var limits = state.Spec!.Limits;
-        if (index is { } one)
-        {
-            var trial = state.Trials[one];
-            if (trial.IsDeleted)
-            {
-                return $"the checkpoints of trial {one} were deleted; to train its settings again, use divco add";
-            }
-
-            if (TimeLimits.IsOver(state, trial))
-            {
-                return $"trial {one} has reached limits.max_trial_hours ({limits.MaxTrialHours}); to raise the limit, run divco extend SWEEP --trial-hours {Math.Ceiling(limits.MaxTrialHours * 2)}";
-            }
-
-            return trial.Phase is TrialPhase.Stopped or TrialPhase.Failed or TrialPhase.Paused
-                ? null
-                : $"trial {one} is {FormatPhase(trial.Phase)}; only stopped, paused and failed trials can be resumed";
-        }
-
-        if (state.Phase == SweepPhase.Stopping)
-        {
-            return "the sweep is still stopping; resume it when it has stopped";
-        }
-
-        return TimeLimits.IsOver(state)
-            ? $"the sweep has reached limits.max_hours ({limits.MaxHours}); to raise the limit, run divco extend SWEEP --hours {Math.Ceiling(limits.MaxHours * 2)}"
-            : null;
-    }
-
-    /// <summary>
-    /// Resumes stopped and failed trials from their last checkpoints. If <paramref name="index"/> is set, resumes only this
-    /// trial. A stopped sweep then creates no new trials. A trial that diverged is resumed only if a user names its index.
-    /// </summary>
-    public static CoordinatorState Resume(CoordinatorState state, int? index)
-    {
-        return state with
-        {
-            Phase = SweepPhase.Running,
-            RunningSince = state.RunningSince ?? state.DecidedAt,
-            Reason = "resumed",
-            StopReason = index is null ? null : state.StopReason,
-            // If a user resumes a single trial, the stopping rule never halts it again.
-            Trials =
-            [
-                .. state.Trials.Select(trial =>
-                    trial.Index == index ? Queue(trial, "resumed") with { LastCheckedStep = TrialRecord.NeverCheck }
-                    : index is not null || trial.HasDiverged ? trial
-                    : trial.Phase is not (TrialPhase.Stopped or TrialPhase.Failed) ? trial
-                    // Resuming the sweep doesn't resume trials that the stopping rule paused: the rule decides when they continue.
-                    : trial.Halt == TrialHalt.Pause ? trial with { Phase = TrialPhase.Paused }
-                    : trial.Halt == TrialHalt.Stop || (trial.Halt == TrialHalt.Time && TimeLimits.IsOver(state, trial))
-                        ? trial
-                    : Queue(trial, "resumed")
-                ),
-            ],
-        };
-    }
-
-    /// <summary>Continues a sweep that got a new spec or more trials, even if it had ended. Trials that a user stopped stay stopped.</summary>
-    public static CoordinatorState Reopen(CoordinatorState state, string reason)
-    {
-        return state with
-        {
-            Phase = SweepPhase.Running,
-            RunningSince = state.RunningSince ?? state.DecidedAt,
-            Reason = reason,
-            StopReason = null,
-            Trials =
-            [
-                .. state.Trials.Select(trial =>
-                    trial.Phase != TrialPhase.Stopped ? trial
-                    : trial.Halt == TrialHalt.Pause ? trial with { Phase = TrialPhase.Paused }
-                    : trial.Halt == TrialHalt.Time && !TimeLimits.IsOver(state, trial)
-                        ? Queue(trial, "resumed, because its time limit was raised")
-                    : trial
-                ),
-            ],
-        };
-    }
 
     /// <summary>Queues the trial for another run, which starts from its last checkpoint. A deleted trial stays as it is.</summary>
     public static TrialRecord Queue(TrialRecord trial, string reason) =>
@@ -552,17 +353,9 @@ internal static class SweepPlan
 
     private static CoordinatorState End(CoordinatorState state, int total)
     {
-        state = state with
-        {
-            RunningSince = null,
-            RunTime = TimeLimits.TotalRunTime(state),
-            Trials =
-            [
-                .. state.Trials.Select(trial =>
-                    trial.Phase == TrialPhase.Paused ? trial with { Phase = TrialPhase.Stopped } : trial
-                ),
-            ],
-        };
+        var paused = state.Trials.Where(trial => trial.Phase == TrialPhase.Paused);
+        state = state.With(paused.Select(trial => trial with { Phase = TrialPhase.Stopped }));
+        state = state with { RunningSince = null, RunTime = TimeLimits.TotalRunTime(state) };
         var succeeded = state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded);
         if (state.StopReason is not null)
         {
@@ -601,15 +394,13 @@ internal static class SweepPlan
             : "";
     }
 
-    private static string FormatPhase(TrialPhase phase) => phase.ToString().ToLowerInvariant();
-
     private static string DescribeProgress(CoordinatorState state, int total)
     {
         var trials = TrialList.From(state.Trials);
         var counts =
             from phase in Enum.GetValues<TrialPhase>()
             where trials.CountOf(phase) > 0
-            select $"{trials.CountOf(phase)} {FormatPhase(phase)}";
+            select $"{trials.CountOf(phase)} {ClusterTelemetry.ToSnakeCase(phase)}";
         var why = state.StopReason is null ? "" : $"{state.StopReason}; ";
         return $"{why}{string.Join(", ", counts)} of {CountText.Format(total, "trial")}";
     }

@@ -70,7 +70,6 @@ public sealed record TrialOrder(
 /// </summary>
 /// <param name="Trial">Index of the trial that wrote the checkpoint.</param>
 /// <param name="Checkpoint">Name of the checkpoint's folder.</param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialOrigin(int Trial, string Checkpoint, int Step, string StateSha256)
 {
     /// <summary>Returns the new trial's value of the field <c>origin</c>.</summary>

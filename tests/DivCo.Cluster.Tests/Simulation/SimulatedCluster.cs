@@ -302,12 +302,12 @@ internal sealed class SimulatedCluster
 
         if (_sweep is not null && _ticks == _stops)
         {
-            _sweep.Change(state => SweepPlan.Stop(state, "stopped, as asked"));
+            _sweep.Change(state => SweepControl.Stop(state, "stopped, as asked"));
         }
         else if (_sweep is { IsOver: true, State.Phase: SweepPhase.Stopped } && _shouldContinue && !IsFaulty)
         {
             Invariants.Forget();
-            _sweep.Change(state => SweepPlan.Resume(state, null));
+            _sweep.Change(state => SweepControl.Resume(state, null));
         }
 
         if (
@@ -337,7 +337,7 @@ internal sealed class SimulatedCluster
         Log(() => $"the user resumes trial {trial.Index} with {(isFresh ? "--fresh" : "--inexact")}");
         HasAskedForFresh |= isFresh;
         HasAllowedInexact |= !isFresh;
-        _sweep!.Change(state => SweepPlan.Resume(state, trial.Index, null, inexact: !isFresh, isFresh).Next!);
+        _sweep!.Change(state => SweepControl.Resume(state, trial.Index, null, inexact: !isFresh, isFresh).Next!);
     }
 
     private void Submit(int node)

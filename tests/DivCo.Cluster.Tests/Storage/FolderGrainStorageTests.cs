@@ -102,7 +102,7 @@ public sealed class FolderGrainStorageTests : IDisposable
         var store = new FolderStore(new FolderOptions { Path = _folder.Path });
         Assert.True(store.TryWrite(new RecordKey("state", $"sweep/{Grain}"), 0, "[1]"u8.ToArray()));
         var refusal = await Assert.ThrowsAsync<FolderStoreException>(Read);
-        Assert.Mentions(refusal.Message, "'sweep'", $"{Grain}");
+        Assert.Mentions(refusal.Message, "state/sweep/", $"{Grain}");
     }
 
     private async Task<GrainState<SweepRecord>> Read()

@@ -135,7 +135,7 @@ public sealed class CollapseTests
         );
         Assert.Equal(TrialPhase.Stopped, ended.Trials[0].Phase);
         var resumed = SweepPlan.ApplyReports(
-            SweepPlan.Resume(ended, 0),
+            SweepControl.Resume(ended, 0),
             new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Running, run: 2) }
         );
         Assert.False(resumed.Trials[0].Stop);
@@ -161,9 +161,9 @@ public sealed class CollapseTests
         );
         Assert.Equal(SweepPhase.Succeeded, state.Phase);
 
-        var resumed = SweepPlan.Resume(state, index: null);
+        var resumed = SweepControl.Resume(state, index: null);
         Assert.All(resumed.Trials.Take(7), trial => Assert.Equal(TrialPhase.Failed, trial.Phase));
-        Assert.Equal(TrialPhase.Queued, SweepPlan.Resume(state, index: 2).Trials[2].Phase); // a user may still resume a single trial
+        Assert.Equal(TrialPhase.Queued, SweepControl.Resume(state, index: 2).Trials[2].Phase); // a user may still resume a single trial
     }
 
     private static TrialReport Diverged() =>

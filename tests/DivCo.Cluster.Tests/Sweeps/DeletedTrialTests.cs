@@ -13,7 +13,7 @@ public sealed class DeletedTrialTests
     public void A_deleted_trial_keeps_its_rank_but_is_no_longer_the_best()
     {
         var order = TrialRanking.Create(_ended).Trials.Select(trial => trial.Index).ToList();
-        var state = SweepPlan.MarkDeleted(_ended, [order[0]]);
+        var state = SweepControl.MarkDeleted(_ended, [order[0]]);
 
         Assert.True(SweepPlan.IsDecision(_ended, state));
         Assert.Equal(order, TrialRanking.Create(state).Trials.Select(trial => trial.Index));
@@ -30,10 +30,10 @@ public sealed class DeletedTrialTests
     public void Nothing_trains_a_deleted_trial_again(TrialPhase phase, TrialHalt halt)
     {
         var trials = TrialList.From(_ended.Trials).With([_ended.Trials[2] with { Phase = phase, Halt = halt }]);
-        var state = SweepPlan.MarkDeleted(_ended with { Trials = trials }, [2]);
+        var state = SweepControl.MarkDeleted(_ended with { Trials = trials }, [2]);
 
-        Assert.NotNull(SweepPlan.Resume(state, 2, null, inexact: false, fresh: true).Refusal);
-        Assert.All([SweepPlan.Resume(state, null), SweepPlan.Reopen(state, "extended")], continued =>
+        Assert.NotNull(SweepControl.Resume(state, 2, null, inexact: false, fresh: true).Refusal);
+        Assert.All([SweepControl.Resume(state, null), SweepControl.Reopen(state, "extended")], continued =>
         {
             var next = SweepPlan.Next(continued);
             Assert.Equal(

@@ -1,4 +1,3 @@
-using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
@@ -26,7 +25,7 @@ public sealed class LiveTrialsTests : IDisposable
         await first.Write(SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 3, maxConcurrent: 3), _now)));
         for (var change = 0; change < 100; change++)
         {
-            live.BumpRevision(batch: 0, [0]);
+            live.BumpRevision(turn: 0, [0]);
         }
 
         // A client that has seen this revision gets nothing new until something changes. After
@@ -37,12 +36,12 @@ public sealed class LiveTrialsTests : IDisposable
         Assert.True(moved.Revision > (long)seen);
         Assert.All(second.State.Trials, trial => Assert.True(moved.HasChanged(trial.Index, seen)));
         seen = (ulong)moved.Revision;
-        await second.Write(SweepPlan.StopTrial(second.State, 1));
+        await second.Write(SweepControl.StopTrial(second.State, 1));
         Assert.Equal([false, true, false], second.State.Trials.Select(trial => moved.HasChanged(trial.Index, seen)));
 
         // The previous activation can no longer write, so it can't make a change that clients miss.
         await Assert.ThrowsAsync<Orleans.Storage.InconsistentStateException>(() =>
-            first.Write(SweepPlan.StopTrial(first.State, 2))
+            first.Write(SweepControl.StopTrial(first.State, 2))
         );
     }
 
@@ -62,7 +61,7 @@ public sealed class LiveTrialsTests : IDisposable
     public void A_revision_from_the_future_hides_no_changes()
     {
         var live = new LiveTrials(TimeProvider.System, NullLogger.Instance);
-        live.BumpRevision(batch: 3, [0, 1]);
+        live.BumpRevision(turn: 3, [0, 1]);
         Assert.True(live.HasChanged(0, (ulong)live.Revision + 1));
     }
 
@@ -118,17 +117,6 @@ public sealed class LiveTrialsTests : IDisposable
     private async Task<(SweepRecord Record, LiveTrials Live)> Open(DateTimeOffset now)
     {
         var live = new LiveTrials(new FakeTimeProvider(now), NullLogger.Instance);
-        var store = new FolderStore(new FolderOptions { Path = _folder.Path });
-        var head = new StoredHead(store, "s");
-        await head.ReadStateAsync();
-        var record = new SweepRecord(
-            "s",
-            head,
-            new FolderJournal(store),
-            new DecisionFile(Path.Combine(_folder.Path, "results")),
-            live.BumpRevision
-        );
-        await record.Open();
-        return (record, live);
+        return (await Records.Open(Records.Journal(_folder.Path), Path.Combine(_folder.Path, "results"), live), live);
     }
 }

@@ -78,7 +78,7 @@ public sealed class SweepPlanTests
     [Fact]
     public void Stop_ends_when_every_trial_has_stopped_and_resume_runs_them_again()
     {
-        var state = SweepPlan.Next(SweepPlan.Stop(Begun(), "stopped, as asked"));
+        var state = SweepPlan.Next(SweepControl.Stop(Begun(), "stopped, as asked"));
         Assert.Equal(SweepPhase.Stopping, state.Phase);
         Assert.All(state.Trials, trial => Assert.True(trial.Stop));
         state = SweepPlan.Next(
@@ -86,7 +86,7 @@ public sealed class SweepPlanTests
         );
         Assert.Equal(SweepPhase.Stopped, state.Phase);
 
-        state = SweepPlan.Next(SweepPlan.Resume(state, null));
+        state = SweepPlan.Next(SweepControl.Resume(state, null));
         Assert.Equal(SweepPhase.Running, state.Phase);
         Assert.Equal((2, TrialPhase.Queued, false), (state.Trials[0].Run, state.Trials[0].Phase, state.Trials[0].Stop));
         Assert.Equal((1, TrialPhase.Succeeded), (state.Trials[1].Run, state.Trials[1].Phase));
@@ -96,7 +96,7 @@ public sealed class SweepPlanTests
     [Fact]
     public void A_sweep_whose_only_trial_was_stopped_did_not_succeed()
     {
-        var state = SweepPlan.StopTrial(Begun(maxTrials: 1), 0);
+        var state = SweepControl.StopTrial(Begun(maxTrials: 1), 0);
         Assert.True(state.Trials[0].Stop);
         Assert.Equal(
             SweepPhase.Stopped,
@@ -109,12 +109,12 @@ public sealed class SweepPlanTests
     {
         var stopped = SweepPlan.Next(
             SweepPlan.ApplyReports(
-                SweepPlan.Stop(Begun(), "stopped, as asked"),
+                SweepControl.Stop(Begun(), "stopped, as asked"),
                 Reports((0, TrialPhase.Stopped), (1, TrialPhase.Stopped))
             )
         );
-        Assert.Null(SweepPlan.FindResumeRefusal(stopped, 1));
-        var state = SweepPlan.Next(SweepPlan.Resume(stopped, 1));
+        Assert.Null(SweepControl.FindResumeRefusal(stopped, 1));
+        var state = SweepPlan.Next(SweepControl.Resume(stopped, 1));
         Assert.Equal((SweepPhase.Running, 2), (state.Phase, state.Trials.Count));
         Assert.Equal([TrialPhase.Stopped, TrialPhase.Queued], state.Trials.Select(trial => trial.Phase));
         state = SweepPlan.ApplyReports(
@@ -127,8 +127,8 @@ public sealed class SweepPlanTests
     [Fact]
     public void What_is_still_stopping_or_running_is_not_resumed()
     {
-        Assert.NotNull(SweepPlan.FindResumeRefusal(SweepPlan.Stop(Begun(), "stopped, as asked"), null));
-        Assert.NotNull(SweepPlan.FindResumeRefusal(Begun(), 0));
+        Assert.NotNull(SweepControl.FindResumeRefusal(SweepControl.Stop(Begun(), "stopped, as asked"), null));
+        Assert.NotNull(SweepControl.FindResumeRefusal(Begun(), 0));
     }
 
     [Fact]
@@ -182,7 +182,7 @@ public sealed class SweepPlanTests
     [Fact]
     public void A_report_of_an_older_run_changes_nothing()
     {
-        var state = SweepPlan.Resume(SweepPlan.ApplyReports(Begun(), Reports((0, TrialPhase.Stopped))), 0);
+        var state = SweepControl.Resume(SweepPlan.ApplyReports(Begun(), Reports((0, TrialPhase.Stopped))), 0);
         var folded = SweepPlan.ApplyReports(state, Reports((0, TrialPhase.Stopped)));
         Assert.Equal(TrialPhase.Queued, folded.Trials[0].Phase);
     }

@@ -64,9 +64,9 @@ public sealed class SweepRecordTests : IDisposable
                 ],
             }
         );
-        await record.Write(SweepPlan.StopTrial(record.State, 599));
+        await record.Write(SweepControl.StopTrial(record.State, 599));
         List<int> sizes = [];
-        await foreach (var batch in journal.Read("sweep/s", 0))
+        await foreach (var batch in journal.Read("decisions/s", 0))
         {
             sizes.Add(batch.Content.Length);
         }
@@ -89,14 +89,32 @@ public sealed class SweepRecordTests : IDisposable
         Assert.Equal("theirs\n", await File.ReadAllTextAsync(file, TestContext.Current.CancellationToken));
     }
 
+    [Fact]
+    public async Task The_journal_of_a_long_sweep_and_its_copy_stay_short()
+    {
+        var journal = new FolderJournal(_store);
+        var record = await Open(journal);
+        await record.Write(SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch)));
+        for (var turn = 1; turn <= 510; turn++)
+        {
+            await record.Write(record.State with { Reason = $"{turn}" });
+        }
+
+        Assert.InRange(await journal.Read("decisions/s", 0).CountAsync(TestContext.Current.CancellationToken), 1, 20);
+        Assert.InRange(File.ReadLines(Path.Combine(_folder.Path, "results", "s", DecisionFile.Name)).Count(), 1, 20);
+        var reopened = (await Open(journal)).State;
+        Assert.Equal(("510", record.State.Spec, 2), (reopened.Reason, reopened.Spec, reopened.Trials.Count));
+    }
+
     public void Dispose() => _folder.Dispose();
 
     /// <summary>
-    /// Runs a sweep of 2200 trials and reopens its record every 60 turns. Nothing may be lost. The
-    /// sweep is long enough for its journal to fill several pages and to be truncated several times.
+    /// Runs a sweep of 2200 trials and reopens its record every 60 turns. Nothing may be lost,
+    /// even without the copy in its folder. The sweep is large enough for a snapshot of several batches.
     /// </summary>
     private async Task Lives(IJournal journal)
     {
+        var copy = Path.Combine(_folder.Path, "results", "s", DecisionFile.Name);
         var record = await Open(journal);
         await record.Write(
             SweepPlan.Next(
@@ -123,6 +141,7 @@ public sealed class SweepRecordTests : IDisposable
             if (turn % 60 == 59)
             {
                 var before = record.State;
+                File.Delete(copy);
                 record = await Open(journal);
                 Assert.Equal(
                     (before.Reason, before.Phase, before.Spec),
@@ -153,33 +172,20 @@ public sealed class SweepRecordTests : IDisposable
             }
         }
 
+        File.Delete(copy);
         record = await Open(journal);
         Assert.Equal((2200, SweepPhase.Succeeded), (record.State.Trials.Count, record.State.Phase));
 
-        // Trials that are stored in pages are no longer in the journal, so only one batch is left.
+        // Only the last snapshot is left, with 250 trials in a batch.
         var left = 0;
-        await foreach (var batch in journal.Read("sweep/s", 0))
+        await foreach (var batch in journal.Read("decisions/s", 0))
         {
             left++;
         }
 
-        Assert.Equal(1, left);
+        Assert.Equal(9, left);
     }
 
-    private Task<SweepRecord> Open(IJournal journal) => Open(journal, _store, "s");
-
-    private async Task<SweepRecord> Open(IJournal journal, FolderStore store, string id)
-    {
-        var head = new StoredHead(store, id);
-        await head.ReadStateAsync();
-        var record = new SweepRecord(
-            id,
-            head,
-            journal,
-            new DecisionFile(Path.Combine(_folder.Path, "results", id)),
-            (_, _) => { }
-        );
-        await record.Open();
-        return record;
-    }
+    private Task<SweepRecord> Open(IJournal journal) =>
+        Records.Open(journal, Path.Combine(_folder.Path, "results", "s"));
 }

@@ -15,11 +15,11 @@ public sealed class TimeLimitsTests
         var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
         state = SweepPlan.Next(Report(At(state, hours: 1), TrialPhase.Running));
         Assert.Equal(SweepPhase.Running, state.Phase);
-        state = SweepPlan.Next(SweepPlan.Stop(At(state, hours: 1.5), (int?)null));
+        state = SweepPlan.Next(SweepControl.Stop(At(state, hours: 1.5), (int?)null));
         state = SweepPlan.Next(Report(state, TrialPhase.Stopped));
         Assert.Equal(SweepPhase.Stopped, state.Phase);
 
-        state = SweepPlan.Next(SweepPlan.Resume(At(state, hours: 12), null));
+        state = SweepPlan.Next(SweepControl.Resume(At(state, hours: 12), null));
         state = SweepPlan.Next(Report(At(state, hours: 12.4), TrialPhase.Running));
         Assert.Equal(SweepPhase.Running, state.Phase);
         state = SweepPlan.Next(At(state, hours: 12.5));
@@ -29,7 +29,7 @@ public sealed class TimeLimitsTests
         Assert.StartsWith("reached limits.max_hours (2)", state.Reason, StringComparison.Ordinal);
 
         // The sweep can only continue with a higher time limit. Its trials then continue from their checkpoints.
-        Assert.Contains("--hours 4", SweepPlan.FindResumeRefusal(state, null), StringComparison.Ordinal);
+        Assert.Contains("--hours 4", SweepControl.FindResumeRefusal(state, null), StringComparison.Ordinal);
         Assert.Contains(
             "--hours 4",
             SweepExtension.Extend(state, null, moreTrials: 1).Refusal,

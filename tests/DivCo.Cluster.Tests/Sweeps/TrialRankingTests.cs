@@ -64,7 +64,7 @@ public sealed class TrialRankingTests
             new Metric { Name = "diversity", Goal = "maximize" },
         ]);
         var state = State(Trial(0, 0.5, 0.2), Trial(1, 0.1, 0.9, step: 20), Trial(2, 0.6, 0.3)) with { Spec = spec };
-        Assert.Equal([0, 2], TrialRanking.FindFront(state).Front.Select(member => member.Trial.Index));
+        Assert.Equal([0, 2], TrialRanking.FindFront(state).Select(member => member.Trial.Index));
     }
 
     /// <summary>Returns the trials in the order in which the API lists them by value, read in pages of one trial.</summary>

@@ -172,10 +172,10 @@ public sealed class TrialSearchTests
         );
 
         // Resuming the whole sweep doesn't resume the trials that the rule has paused. Only a user can resume one of them.
-        Assert.Equal(0, SweepPlan.Next(SweepPlan.Resume(state, null)).Trials.Count(trial => trial.Phase.IsLive()));
+        Assert.Equal(0, SweepPlan.Next(SweepControl.Resume(state, null)).Trials.Count(trial => trial.Phase.IsLive()));
         Assert.Equal(
             TrialPhase.Queued,
-            SweepPlan
+            SweepControl
                 .Resume(state, state.Trials.First(trial => trial.Phase == TrialPhase.Stopped).Index)
                 .Trials.First(trial => trial.Phase.IsLive())
                 .Phase

@@ -18,11 +18,9 @@ public sealed class LostRecordsTests
         Directory.Delete(scenario.Data, recursive: true);
         var files = Files(scenario);
 
-        // The server's log and 'divco list' must mention the sweeps that have results but no records.
         await scenario.Server("second", devices: 0);
-        var hint = $"{scenario.Results} has results of sweeps that this cluster doesn't know: first; to view them,";
-        Assert.Contains(hint, (await scenario.Run("list")).Errors);
-        Assert.Contains(scenario.ErrorLines("second"), line => line.Contains(hint, StringComparison.Ordinal));
+        Assert.Contains("first", (await scenario.Run("list")).Output, StringComparison.Ordinal);
+        Assert.Equal(hashes, Hashes.From(await finished.WaitForSuccess()));
 
         // Another spec with the same ID is refused and changes nothing.
         var refused = await scenario.Run(
@@ -61,26 +59,6 @@ public sealed class LostRecordsTests
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), new LossReports(scenario.Results, "first").Steps);
         Assert.All(await sweep.ListCheckpoints(), checkpoint => Assert.True(checkpoint.Epoch > 1, $"{checkpoint}"));
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task Restored_sweeps_appear_on_a_running_server_with_the_same_weights()
-    {
-        await using var scenario = new Scenario();
-        var first = await scenario.Server("first", devices: 2);
-        var sweep = await scenario.Submit(Specs.Tiny(), "--id", "first");
-        var hashes = Hashes.From(await sweep.WaitForSuccess());
-        await first.Stop();
-        Directory.Delete(scenario.Data, recursive: true);
-        await scenario.Server("second", devices: 2);
-        Assert.Contains("no sweeps", (await scenario.Run("list")).Output, StringComparison.Ordinal);
-
-        string[] restore = ["restore", "--results", scenario.Results, "--data", scenario.Data];
-        (await scenario.Run(restore)).MustSucceed();
-        Assert.Contains("first", (await scenario.Run("list")).Output, StringComparison.Ordinal);
-        Assert.Equal(hashes, Hashes.From(await sweep.WaitForSuccess()));
-        Assert.Contains("nothing to restore", (await scenario.Run(restore)).Output, StringComparison.Ordinal);
     }
 
     /// <summary>Returns the SHA-256 hashes of spec.yaml and of all files of the trials except logs, by path.</summary>

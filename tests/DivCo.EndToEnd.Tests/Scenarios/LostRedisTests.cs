@@ -13,7 +13,7 @@ public sealed class LostRedisTests
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task After_a_full_restart_the_loss_is_reported_and_all_sweeps_can_be_restored()
+    public async Task The_loss_is_reported_and_a_restart_brings_all_sweeps_back()
     {
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
@@ -47,29 +47,15 @@ public sealed class LostRedisTests
         var newest = LastCheckpoint(scenario, "going");
         await Deadline.Until("the trial to train on", () => LastCheckpoint(scenario, "going").Step > newest.Step + 20);
 
-        // A restarted server also notices the loss.
-        await server.Kill();
-        server.Begin(isAtSameAddress: true);
-        await server.Process.WaitForLine(Lost);
         var metrics = await http.GetStringAsync(
             new Uri(server.Admin, "metrics"),
             TestContext.Current.CancellationToken
         );
         Assert.Matches(@"\ndivco_records_lost\S* 1\b", metrics);
-        await Reports(scenario, server, "list");
-        await Reports(scenario, server, "top");
-        await Reports(scenario, server, "get", "done");
 
+        await server.Stop();
         var last = LastCheckpoint(scenario, "going");
-        string[] restore = ["restore", .. storage, "--results", scenario.Results];
-        var planned = await scenario.Run([.. restore, "--dry-run"]);
-        planned.MustSucceed();
-        Assert.Contains("done: succeeded, 3 trials", planned.Output, StringComparison.Ordinal);
-        Assert.Mentions(planned.Output, "2 of 2", "would");
-        await Reports(scenario, server, "list");
-
-        (await scenario.Run(restore)).MustSucceed();
-        await server.IsReady();
+        await server.Start();
         var listed = await scenario.Run("list");
         Assert.Contains("done", listed.Output, StringComparison.Ordinal);
         Assert.DoesNotContain("deleted", listed.Output, StringComparison.Ordinal);
@@ -96,7 +82,7 @@ public sealed class LostRedisTests
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         var north = await scenario.Server("north", options: Storage(redis));
-        var south = await scenario.Server("south", options: Storage(redis));
+        await scenario.Server("south", options: Storage(redis));
         var gate = await scenario.Server("gate", options: ["--role", "gateway", .. Storage(redis)]);
         var sweep = await scenario.Submit(Spec(trials: 8, steps: 2000), "--id", "going");
         await sweep.WaitForCheckpoint(20);
@@ -104,23 +90,14 @@ public sealed class LostRedisTests
         await Reports(scenario, north, "list");
         await Reports(scenario, gate, "list");
 
-        // A server that is restarted while the records are lost must report the loss, too.
-        await north.Kill();
-        await south.Kill();
-        north.Begin(isAtSameAddress: true);
-        await Reports(scenario, north, "list");
-
-        // Load balancers must still reach the gateway, although no silo has joined the cluster.
+        // Load balancers must still reach the gateway.
         using var http = new HttpClient();
         var ready = await http.GetAsync(new Uri(gate.Admin, "health/ready"), TestContext.Current.CancellationToken);
         Assert.Equal(HttpStatusCode.OK, ready.StatusCode);
-        Assert.Contains(
-            "can't reach any silo",
-            await ready.Content.ReadAsStringAsync(TestContext.Current.CancellationToken),
-            StringComparison.Ordinal
-        );
         await redis.RestoreBackup();
-        await north.IsReady();
+        await Deadline.Until("the server to notice that the records are back", async () =>
+            await scenario.Run("list") is { ExitCode: 0 } answer ? answer : null
+        );
         var ended = await sweep.WaitForSuccess();
         Assert.Equal(8, ended.Status.Counts.Succeeded);
         Assert.All(ended.Status.Trials, trial => Assert.Equal(2000, trial.Checkpoint.Step));
@@ -128,22 +105,28 @@ public sealed class LostRedisTests
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task Servers_that_run_during_the_restoration_restart_by_themselves()
+    public async Task If_one_silo_starts_after_the_loss_the_other_servers_restart_by_themselves()
     {
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
+
+        // The gateway comes first, and waits for a silo.
+        using var gate = new Server(scenario, "gate", devices: 0, node: null, ["--role", "gateway", .. Storage(redis)]);
+        gate.Begin();
+        await gate.Process.WaitForLine("silo");
         var server = await scenario.Server("lab", options: Storage(redis));
-        var sweep = await scenario.Submit(Spec(trials: 1, steps: 2000), "--id", "going");
+        await gate.IsReady();
+        var sweep = await scenario.Submit(Spec(trials: 1, steps: 100_000), "--id", "going");
         await sweep.WaitForCheckpoint(20);
         await redis.RestartEmpty();
-        await Reports(scenario, server, "list");
-        (await scenario.Run(["restore", .. Storage(redis), "--results", scenario.Results])).MustSucceed();
-        Assert.Equal(75, await server.Process.WaitForExit());
-        await server.Start();
+        await Reports(scenario, gate, "list");
+        await scenario.Server("new", options: Storage(redis));
+        Assert.Equal((75, 75), (await server.Process.WaitForExit(), await gate.Process.WaitForExit()));
         await sweep.WaitForEnd(State.Stopped);
+        var last = LastCheckpoint(scenario, "going");
         await sweep.Resume();
-        await sweep.WaitForSuccess();
+        await sweep.WaitForCheckpoint(last.Step + 20);
     }
 
     [Fact]
@@ -160,10 +143,8 @@ public sealed class LostRedisTests
 
         using var misled = new Server(scenario, "lab", devices: 1, node: null, Storage(wrong));
         misled.Begin();
-        var report = await misled.Process.WaitForLine(Lost);
-        Assert.Contains(wrong.Endpoints, report, StringComparison.Ordinal);
-        Assert.Contains(right.Endpoints, report, StringComparison.Ordinal);
-        await misled.Stop();
+        Assert.Equal(2, await misled.Process.WaitForExit());
+        Assert.Mentions(misled.Process.Errors.Text, wrong.Endpoints, right.Endpoints);
         Assert.Equal("0", await wrong.Execute("DBSIZE"));
 
         await server.Start();
@@ -181,7 +162,7 @@ public sealed class LostRedisTests
             var isReported =
                 answer.ExitCode != 0
                 && answer.Errors.Contains(Lost, StringComparison.Ordinal)
-                && answer.Errors.Contains("divco restore --dry-run", StringComparison.Ordinal);
+                && answer.Errors.Contains("divco resume", StringComparison.Ordinal);
             return isReported ? answer : null;
         });
 

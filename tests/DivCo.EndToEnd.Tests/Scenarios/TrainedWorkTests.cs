@@ -165,14 +165,14 @@ public sealed class TrainedWorkTests
         var records = Path.Combine(scenario.Results, ".divco", "records");
         foreach (
             var file in Directory
-                .GetDirectories(Path.Combine(records, "state"), "coord*")
+                .GetDirectories(Path.Combine(records, "journal"), "decisions*")
                 .SelectMany(Directory.GetFiles)
         )
         {
             File.WriteAllText(file, "damaged");
         }
 
-        Assert.Contains("divco restore", (await scenario.Run(run)).Errors, StringComparison.Ordinal);
+        Assert.Contains(records, (await scenario.Run(run)).Errors, StringComparison.Ordinal);
         Directory.Move(records, records + ".old");
         (await scenario.Run(run)).MustSucceed();
         Assert.Equal(["step-000004-e1"], CheckpointFiles.Names(scenario, "s"));

@@ -171,7 +171,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "the cluster's records are lost, so it makes no decisions"
-              runbook: "Check the address of Redis first: a wrong one looks the same. Then restore Redis from its backup."
+              runbook: "Restart a control server: the sweeps come back from the results. Then continue those that were running with divco resume."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m

@@ -73,11 +73,6 @@ internal sealed class SweepService(
         var sweeps = await Task.WhenAll(ids.Take(size).Select(id => GetCoordinator(id).Get(withTrials: false)));
         var response = new ListSweepsResponse { NextPageToken = ids.Count > size ? ids[size - 1] : "" };
         response.Sweeps.AddRange(sweeps.Where(sweep => sweep is not null));
-        if (ids.Count == 0 && request.PageToken == "")
-        {
-            response.Hint = await UnknownResults.Find(grains, options) ?? "";
-        }
-
         return response;
     }
 

@@ -35,7 +35,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
                 new Status(
                     StatusCode.DataLoss,
                     $"{record.Message} The results are not affected: if you stop the servers and move the folder of the records away, "
-                        + "'divco restore' rebuilds the records from the results.",
+                        + "the sweeps come back from the results, and 'divco resume' continues them.",
                     e
                 )
             );

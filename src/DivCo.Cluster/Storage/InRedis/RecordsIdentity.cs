@@ -2,53 +2,19 @@ using System.Text.Json;
 
 namespace DivCo.Cluster.Storage;
 
-/// <summary>The result of looking for a cluster's records in Redis.</summary>
-internal enum RecordsFinding
-{
-    /// <summary>Redis has the expected records.</summary>
-    Present,
-
-    /// <summary>No records are expected, because the results have never been used with Redis.</summary>
-    New,
-
-    /// <summary>The expected records are missing: Redis was emptied, or this is another Redis server.</summary>
-    Lost,
-
-    /// <summary>An operator has rebuilt the records from the results since this server started.</summary>
-    Rebuilt,
-}
-
 /// <summary>
 /// The identity of a cluster's records in Redis: a random text, written with the first record. A file in the results folder (the note) has a copy
 /// of the identity. An emptied Redis or a wrong address therefore can't be mistaken for a new cluster.
 /// </summary>
-/// <param name="Redis">Address of the Redis server that last had the records. Only used in messages.</param>
+/// <param name="Redis">Address of the Redis server that last had the records.</param>
 internal sealed record RecordsIdentity(string Id, string Redis)
 {
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-    };
-
-    public static string CreateId() => Guid.NewGuid().ToString("N");
-
+    /// <summary>
+    /// Returns true if a server may start with a Redis server: it has these records, or it had them and is empty
+    /// now. Any other one may be a wrong address, and two clusters would then train the same sweeps.
+    /// </summary>
     /// <param name="stored">The identity in Redis. Null if Redis has none.</param>
-    /// <param name="marked">The identity in the results folder. Null if the folder has none.</param>
-    /// <param name="remembered">The identity with which this server started. Null while the server starts.</param>
-    public static RecordsFinding Compare(string? stored, string? marked, string? remembered)
-    {
-        if (remembered is null && marked is null)
-        {
-            return RecordsFinding.New;
-        }
-
-        if (stored is not null && stored == (remembered ?? marked))
-        {
-            return RecordsFinding.Present;
-        }
-
-        return stored is not null && stored == marked ? RecordsFinding.Rebuilt : RecordsFinding.Lost;
-    }
+    public bool Accepts(string? stored, string address) => stored is null ? address == Redis : stored == Id;
 
     /// <summary>
     /// Returns the path of the note, the file with the identity. The path contains the cluster's name, because several clusters can share a results
@@ -64,7 +30,7 @@ internal sealed record RecordsIdentity(string Id, string Redis)
         var path = MarkerPath(results, cluster);
         try
         {
-            return JsonSerializer.Deserialize<RecordsIdentity>(File.ReadAllText(path), _json);
+            return JsonSerializer.Deserialize<RecordsIdentity>(File.ReadAllText(path), StateJson.Options);
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -90,7 +56,7 @@ internal sealed record RecordsIdentity(string Id, string Redis)
             Directory.CreateDirectory(folder);
             using (var file = File.Create(next))
             {
-                file.Write([.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n']);
+                file.Write([.. JsonSerializer.SerializeToUtf8Bytes(this, StateJson.Options), (byte)'\n']);
                 file.Flush(flushToDisk: true);
             }
 

@@ -61,8 +61,7 @@ internal static class RedisCheck
                 )
                 : FindWarnings(await server.InfoAsync("persistence").WaitAsync(_timeout, cancellation));
         }
-        catch (Exception e)
-            when (e is RedisConnectionException or RedisTimeoutException or TimeoutException or RedisServerException)
+        catch (Exception e) when (IsUnreachable(e) || e is TimeoutException)
         {
             var message = e.Message.Split(" To allow this multiplexer")[0];
             var isRejected =
@@ -78,16 +77,9 @@ internal static class RedisCheck
         }
     }
 
-    /// <summary>Stores a text that all servers of a cluster share, unless another server has already stored one.</summary>
-    /// <returns>The text that Redis has now.</returns>
-    public static async Task<string> GetOrSet(RedisSettings settings, string key, string text)
-    {
-        await using var redis = await ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration());
-        var database = redis.GetDatabase();
-        return await database.StringSetAsync(key, text, when: When.NotExists)
-            ? text
-            : (await database.StringGetAsync(key)).ToString();
-    }
+    /// <summary>Returns whether an exception only means that Redis doesn't answer now.</summary>
+    public static bool IsUnreachable(Exception e) =>
+        e is RedisConnectionException or RedisTimeoutException or RedisServerException;
 
     /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
     /// <param name="persistence">The section "persistence" of Redis' response to INFO.</param>

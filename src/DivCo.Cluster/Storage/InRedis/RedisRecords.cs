@@ -14,66 +14,64 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
         ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration())
     );
 
-    /// <summary>The identity (a random text) of the records that this server found when it started. Null while the server starts.</summary>
+    /// <summary>The identity (a random text) of the records that this server uses. Null in a gateway until a silo has created them.</summary>
     private volatile string? _id;
 
-    private volatile string? _loss;
+    private volatile bool _areLost;
 
     /// <summary>Explains which records are lost and what to do. Null if no records are lost.</summary>
-    public string? Loss => _loss;
-
-    /// <summary>True as soon as this server has found the records.</summary>
-    public bool IsOpen => _id is not null;
+    public string? Loss =>
+        _areLost
+            ? $"the records of the sweeps in {results} are lost: the Redis server at {Address} was emptied. "
+                + "Running trials continue and keep their checkpoints, but no decisions are made and nothing is deleted. "
+                + "Restart a server that isn't a gateway: the others follow, the sweeps come back from the results, and 'divco resume' continues them"
+            : null;
 
     private string Key => $"{cluster}/{cluster}/records";
 
     private string Address => RedisCheck.Describe(settings.ToConfiguration());
 
-    /// <summary>
-    /// Looks for the records when the server starts. For a new cluster, creates an identity and stores it in Redis and in the results folder.
-    /// </summary>
-    /// <param name="isReadOnly">
-    /// True for a gateway, which writes nothing. A gateway might have no access to the results folder, so it can't know whether an empty Redis
-    /// belongs to a new cluster. It has to wait until a silo has created the records.
-    /// </param>
-    /// <returns>
-    /// True if Redis has the records. False if the records are lost, or if a gateway has to wait for them. Nothing was written if the result is
-    /// false.
-    /// </returns>
-    public async Task<bool> TryOpen(bool isReadOnly)
+    /// <summary>Looks for the records when the server starts. If Redis has none, stores a new identity there and in the results folder.</summary>
+    /// <param name="isReadOnly">True for a gateway, which writes nothing, and might have no access to the results folder.</param>
+    /// <returns>A warning if new records replace lost ones. Otherwise null.</returns>
+    /// <exception cref="RedisException">The records of the results folder are in another Redis server. Nothing was written.</exception>
+    public async Task<string?> Open(bool isReadOnly)
     {
         var (stored, marker) = (await ReadId(), RecordsIdentity.ReadMarker(results, cluster));
-        switch (RecordsIdentity.Compare(stored, marker?.Id, remembered: null))
+        if (marker?.Accepts(stored, Address) == false)
         {
-            case RecordsFinding.Lost:
-                _loss = Explain(marker!);
-                return false;
-            case RecordsFinding.New when isReadOnly && stored is null:
-                _loss = null;
-                return false;
-            case RecordsFinding.New:
-                stored ??= await SetId(RecordsIdentity.CreateId());
-                break;
+            throw new RedisException(
+                $"--redis: {Address} doesn't have the records of {results}, which were last seen at {marker.Redis}; correct the address. "
+                    + $"If those records are gone for good, delete {RecordsIdentity.MarkerPath(results, cluster)}, or choose another --cluster: the sweeps then come back from the results"
+            );
         }
 
-        var current = new RecordsIdentity(stored!, Address);
-        if (marker != current && !isReadOnly)
+        if (isReadOnly)
+        {
+            _id = stored;
+            return null;
+        }
+
+        var current = new RecordsIdentity(stored ?? await GetOrSet(Key, $"{Guid.NewGuid():N}"), Address);
+        if (marker != current)
         {
             current.WriteMarker(results, cluster);
         }
 
-        (_id, _loss) = (stored, null);
-        return true;
+        _id = current.Id;
+        return marker is not null && stored is null
+            ? $"the Redis server at {Address} was emptied, so the sweeps come back from {results}; to continue those that were running, use 'divco resume'"
+            : null;
     }
 
     /// <summary>Looks for the records while the server runs, and updates <see cref="Loss"/>.</summary>
-    public async Task<RecordsFinding> Refresh()
+    /// <returns>True if other records have replaced those with which this server started.</returns>
+    public async Task<bool> Refresh()
     {
         var stored = await ReadId();
-        var marker = stored == _id ? null : RecordsIdentity.ReadMarker(results, cluster);
-        var finding = RecordsIdentity.Compare(stored, marker?.Id, _id);
-        _loss = finding == RecordsFinding.Present ? null : Explain(marker);
-        return finding;
+        _id ??= stored;
+        _areLost = stored != _id;
+        return _areLost && stored is not null;
     }
 
     /// <exception cref="RedisStorageException">The records are lost.</exception>
@@ -81,41 +79,19 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     {
         if (await ReadId() != _id)
         {
-            await Refresh(); // updates Loss, so that callers of the API get the reason immediately
+            _areLost = true; // so that callers of the API get the reason immediately
             throw new RedisStorageException($"{Address} doesn't have the records of this cluster");
         }
     }
 
-    /// <summary>
-    /// Gives rebuilt records a new identity, in Redis and in the results folder.
-    /// Servers that started with the lost records notice the new identity and restart.
-    /// </summary>
-    public async Task Adopt()
+    /// <summary>Stores a text that all servers of a cluster share, unless another server has already stored one.</summary>
+    /// <returns>The text that Redis has now.</returns>
+    public async Task<string> GetOrSet(string key, string text)
     {
-        // Write the identity to the results folder first. If the process crashes before Redis has the identity too, the records still count as lost,
-        // and rebuilding them again is harmless.
-        var id = RecordsIdentity.CreateId();
-        new RecordsIdentity(id, Address).WriteMarker(results, cluster);
-        if (await SetId(id) != id)
-        {
-            throw new RedisException(
-                $"--redis: another process created records at {Address} in the meantime; run the command again"
-            );
-        }
-    }
-
-    /// <summary>Compares the identity in Redis with the one in the results folder, without changing anything.</summary>
-    /// <exception cref="RedisException">Redis has the records of another results folder.</exception>
-    public async Task<RecordsFinding> Inspect()
-    {
-        var (stored, marker) = (await ReadId(), RecordsIdentity.ReadMarker(results, cluster));
-        var finding = RecordsIdentity.Compare(stored, marker?.Id, remembered: null);
-        return finding == RecordsFinding.Lost && stored is not null
-            ? throw new RedisException(
-                $"--redis: {Address} has the records of a different results folder; the records of {results} were last seen at {marker!.Redis}. Correct the address. "
-                    + $"If this Redis server is the right one now, delete {RecordsIdentity.MarkerPath(results, cluster)} first"
-            )
-            : finding;
+        var database = (await _redis.Value).GetDatabase();
+        return await database.StringSetAsync(key, text, when: When.NotExists)
+            ? text
+            : (await database.StringGetAsync(key)).ToString();
     }
 
     public async ValueTask DisposeAsync()
@@ -126,26 +102,7 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
         }
     }
 
-    /// <param name="marker">The identity that is stored in the results folder. Null if the folder has none.</param>
-    private string Explain(RecordsIdentity? marker)
-    {
-        var last = marker is null || marker.Redis == Address ? "" : $" (last seen at {marker.Redis})";
-        return $"the records of the sweeps in {results} are lost: they aren't in the Redis server at {Address}{last}. Redis was emptied, or the address is wrong. "
-            + "Running trials continue and keep their checkpoints; until the records are back, no decisions are made and nothing is deleted. "
-            + "Restore a backup of Redis or correct --redis, and the servers continue automatically. "
-            + "Without a backup, rebuild the records from the results: 'divco restore --dry-run' shows what comes back";
-    }
-
     private async Task<string?> ReadId() => await (await _redis.Value).GetDatabase().StringGetAsync(Key);
-
-    /// <summary>Stores an identity, unless Redis already has one. Returns the identity that Redis has now.</summary>
-    private async Task<string> SetId(string id)
-    {
-        var database = (await _redis.Value).GetDatabase();
-        return await database.StringSetAsync(Key, id, when: When.NotExists)
-            ? id
-            : (await database.StringGetAsync(Key)).ToString();
-    }
 }
 
 /// <summary>Orleans' Redis storage with an additional check: all calls fail while the cluster's records are lost.</summary>

@@ -1,15 +1,20 @@
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Pure functions for trials that have checkpoints on disk, but are missing in both the sweep's record and its decisions.jsonl.
+/// Adoption of trials that have checkpoints on disk, but are missing in both the sweep's record and its decisions.jsonl.
 /// The search might choose other settings this time, so such a trial gets the settings that its checkpoints were trained with.
 /// </summary>
 internal static class TrialAdoption
 {
+    private const int MaxSettingsBytes = 1 << 20;
+
     /// <summary>Creates the sweep's next trial from the settings in its folder.</summary>
     /// <param name="drawn">The trial that the sweep would create otherwise. Null if there is none.</param>
     /// <returns><paramref name="drawn"/> if that has the same settings.</returns>
@@ -36,6 +41,49 @@ internal static class TrialAdoption
             Parameters = Select(found, spec.Parameters.Keys.Union(own)),
             IsAddedByUser = state.Trials.Count - TrialList.From(state.Trials).AddedByUserCount >= spec.Limits.MaxTrials,
         };
+    }
+
+    /// <summary>Returns the settings of the trials that have a checkpoint, by index, from <paramref name="first"/> on.</summary>
+    public static Dictionary<int, TrialSpec> FindTrials(string sweepFolder, int first)
+    {
+        Dictionary<int, TrialSpec> found = [];
+        var trials = Path.Combine(sweepFolder, "trials");
+        foreach (var path in Directory.Exists(trials) ? Directory.EnumerateDirectories(trials) : [])
+        {
+            var folder = new CheckpointFolder(new TrialFolders(path).Checkpoints);
+            if (
+                int.TryParse(Path.GetFileName(path), out var index)
+                && index >= first
+                && folder
+                    .ListNames()
+                    .OrderByDescending(FoundCheckpoints.Locate)
+                    .Select(name => ReadSettings(folder, name))
+                    .FirstOrDefault(settings => settings is not null)
+                    is { } trial
+            )
+            {
+                found[index] = trial;
+            }
+        }
+
+        return found;
+    }
+
+    /// <returns>Null if the checkpoint's settings can't be read, or don't match its manifest.</returns>
+    private static TrialSpec? ReadSettings(CheckpointFolder folder, string name)
+    {
+        try
+        {
+            var file = new FileInfo(Path.Combine(folder.Root, name, CheckpointFolder.TrialFile));
+            var trial = TrialFile.Read(file.Length <= MaxSettingsBytes ? File.ReadAllText(file.FullName) : "");
+            folder.ReadManifest(name, TrialHash.Of(trial));
+            return trial;
+        }
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or InvalidDataException or CheckpointException)
+        {
+            return null;
+        }
     }
 
     private static Struct Select(TrialSpec trial, IEnumerable<string> paths)

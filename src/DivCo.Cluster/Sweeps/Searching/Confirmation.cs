@@ -1,9 +1,5 @@
-using System.Buffers.Binary;
-using System.Security.Cryptography;
-using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -18,22 +14,16 @@ internal static class Confirmation
 
     /// <summary>Retries failed repeats. Without this, settings could win only because their worst repeat failed and isn't counted.</summary>
     public static CoordinatorState RetryFailed(CoordinatorState state) =>
-        state.Spec!.Confirm is null || state.StopReason is not null || !state.Trials.Any(IsRunAgain)
+        state.Spec!.Confirm is null || state.StopReason is not null
             ? state
-            : state with
-            {
-                Trials =
-                [
-                    .. state.Trials.Select(trial =>
-                        IsRunAgain(trial)
-                            ? SweepPlan.Queue(trial, $"retried after a failure: {trial.Reason}") with
-                            {
-                                Retries = trial.Retries + 1,
-                            }
-                            : trial
-                    ),
-                ],
-            };
+            : state.With(
+                from trial in state.Trials.Where(IsRunAgain)
+                let queued = SweepPlan.Queue(trial, $"retried after a failure: {trial.Reason}")
+                select queued with
+                {
+                    Retries = trial.Retries + 1,
+                }
+            );
 
     /// <summary>
     /// Ranks the settings whose repeats have all ended. Settings with a failed or collapsed repeat come last. Returns the rank of each repeat's
@@ -77,13 +67,7 @@ internal static class Confirmation
 
         var (origin, place) = FindTrialToRepeat(state, confirm);
         var (index, drawn) = (state.Trials.Count, origin.Parameters.Clone());
-
-        // Use only 53 bits of the hash, because parameter values are stored as doubles.
-        drawn.Fields["seed"] = Value.ForNumber(
-            BinaryPrimitives.ReadUInt64LittleEndian(
-                SHA256.HashData(Encoding.ASCII.GetBytes($"seed={state.Spec!.Seed}\nrepeat={index}\n"))
-            ) >> 11
-        );
+        drawn.Fields["seed"] = TrialSearch.DeriveSeed($"seed={state.Spec!.Seed}\nrepeat={index}\n");
         return TrialSearch.CreateTrial(
             index,
             drawn,

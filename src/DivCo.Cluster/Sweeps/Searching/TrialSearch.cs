@@ -1,4 +1,7 @@
+using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
@@ -111,6 +114,10 @@ internal static class TrialSearch
             ? CreateTrial(index, other, "drawn at random from the untried combinations")
             : null;
     }
+
+    /// <summary>Returns another seed for a trial. It has only 53 bits, because parameter values are stored as doubles.</summary>
+    public static Value DeriveSeed(string key) =>
+        Value.ForNumber(BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.ASCII.GetBytes(key))) >> 11);
 
     private static Struct With(Struct parameters, Struct given)
     {

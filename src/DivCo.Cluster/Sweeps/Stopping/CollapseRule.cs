@@ -107,7 +107,6 @@ internal static class CollapseRule
 /// </param>
 /// <param name="Margin">See <see cref="ContrastMargin.Of"/>. Null if the trial has no contrastive term.</param>
 /// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
 {
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)

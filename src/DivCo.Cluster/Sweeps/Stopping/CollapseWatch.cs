@@ -9,7 +9,6 @@ namespace DivCo.Cluster.Sweeps;
 /// so far. These metrics don't depend on the number of workers, so a trial that is run again gets the same
 /// result. Three checkpoints in a row must show a collapse, because the losses of a single step are too noisy.
 /// </summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CollapseWatch
 {
     /// <summary>Metrics of the latest checkpoints, oldest first.</summary>
@@ -95,5 +94,4 @@ public sealed record CollapseWatch
 }
 
 /// <summary>A collapse and the metrics that show it.</summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record CollapseFinding(int Step, string Reason, Dictionary<string, double> Evidence);

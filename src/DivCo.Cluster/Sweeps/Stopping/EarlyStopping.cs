@@ -23,15 +23,8 @@ internal static class EarlyStopping
         }
 
         var (rule, curves) = (StoppingRules.Get(settings.Type), TrialScores.BuildCurves(state));
-        return state with
-        {
-            Trials =
-            [
-                .. state.Trials.Select(trial =>
-                    NeedsDecision(trial) ? Apply(trial, rule.Decide(curves, curves.Trials[trial.Index])) : trial
-                ),
-            ],
-        };
+        var due = state.Trials.Where(NeedsDecision);
+        return state.With(due.Select(trial => Apply(trial, rule.Decide(curves, curves.Trials[trial.Index]))));
 
         bool NeedsDecision(TrialRecord trial) => IsDue(trial) || (waits && trial.Phase == TrialPhase.Paused);
     }
@@ -102,7 +95,7 @@ internal static class EarlyStopping
             StoppingReason = verdict.Reason,
             Rung = verdict.Rung ?? trial.Rung,
         };
-        return state with { Trials = TrialList.From(state.Trials).With([resumed]) };
+        return state.With([resumed]);
     }
 
     private static TrialRecord Apply(TrialRecord trial, StoppingDecision verdict)

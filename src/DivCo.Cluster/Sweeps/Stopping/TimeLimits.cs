@@ -39,7 +39,7 @@ internal static class TimeLimits
         var limits = state.Spec!.Limits;
         if (state.StopReason is null && IsOver(state))
         {
-            state = SweepPlan.Stop(
+            state = SweepControl.Stop(
                 Halt(state, _ => true, Invariant($"the sweep has reached limits.max_hours ({limits.MaxHours})")),
                 Invariant($"reached limits.max_hours ({limits.MaxHours})")
             );
@@ -54,28 +54,17 @@ internal static class TimeLimits
             : state;
     }
 
-    private static CoordinatorState Halt(CoordinatorState state, Func<TrialRecord, bool> isOver, string reason)
-    {
-        var due = state.Live().Where(trial => !trial.Stop && isOver(trial)).Select(trial => trial.Index).ToHashSet();
-        return due.Count == 0
-            ? state
-            : state with
+    private static CoordinatorState Halt(CoordinatorState state, Func<TrialRecord, bool> isOver, string reason) =>
+        state.With(
+            from trial in state.Live()
+            where !trial.Stop && isOver(trial)
+            select trial with
             {
-                Trials =
-                [
-                    .. state.Trials.Select(trial =>
-                        due.Contains(trial.Index)
-                            ? trial with
-                            {
-                                Stop = true,
-                                Halt = TrialHalt.Time,
-                                StoppingReason = reason,
-                            }
-                            : trial
-                    ),
-                ],
-            };
-    }
+                Stop = true,
+                Halt = TrialHalt.Time,
+                StoppingReason = reason,
+            }
+        );
 
     /// <summary>Returns zero if the start seems to be in the future, because the clocks of two servers may differ a little.</summary>
     private static TimeSpan Since(DateTimeOffset? start, DateTimeOffset now) =>

@@ -251,7 +251,7 @@ internal static class SweepView
         };
 }
 
-/// <summary>Conversions between <see cref="TrialTimes"/> and the message of the public API.</summary>
+/// <summary>Conversion from <see cref="TrialTimes"/> to the message of the public API.</summary>
 internal static class TimeSpentView
 {
     /// <summary>Adds up the times of several trials. Null if the trials have trained, but their times are unknown.</summary>
@@ -274,25 +274,4 @@ internal static class TimeSpentView
 
         return known.Count == 0 && sum.IsPartial ? null : sum;
     }
-
-    /// <summary>Returns the times of a trial whose record is rebuilt.</summary>
-    /// <param name="shown">The times in sweep.json. Null if it has none.</param>
-    /// <param name="until">When the trial last trained.</param>
-    public static TrialTimes? Parse(TimeSpent? shown, DateTimeOffset until) =>
-        shown is null
-            ? null
-            : new TrialTimes
-            {
-                IsPartial = shown.IsPartial,
-                Until = until,
-                Queued = FromSeconds(shown.Queued),
-                Preparing = FromSeconds(shown.Preparing),
-                Training = FromSeconds(shown.Training),
-                Repeating = FromSeconds(shown.Repeating),
-                Blocked = FromSeconds(shown.Blocked),
-                DeviceTime = FromSeconds(shown.DeviceSeconds),
-            };
-
-    /// <summary>Rounds to the nearest tick. TimeSpan.FromSeconds would round down.</summary>
-    private static TimeSpan FromSeconds(double seconds) => new((long)Math.Round(seconds * TimeSpan.TicksPerSecond));
 }

@@ -1,16 +1,14 @@
-using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
-/// <summary>Tests that rebuild the lost records of a sweep from the files in its results folder.</summary>
-public sealed class RebuiltSweepTests : IDisposable
+/// <summary>Tests that a sweep comes back from its decisions.jsonl if its record is lost or old.</summary>
+public sealed class DecisionFileTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
     private readonly TrainedFolder _results = new();
@@ -31,49 +29,83 @@ public sealed class RebuiltSweepTests : IDisposable
         Assert.Equal(SweepPhase.Succeeded, record.State.Phase);
         Assert.Contains(record.State.Trials, trial => trial.HasDiverged);
 
-        var rebuilt = Rebuild(record.State);
-        Assert.Equal(Show(record.State), Show(rebuilt.State));
-        Assert.Equal(("alice", "vision"), (rebuilt.State.SubmittedBy, rebuilt.State.Team));
-        Assert.Equal(TimeSpentView.Create(record.State.Trials), TimeSpentView.Create(rebuilt.State.Trials));
-        Assert.Empty(rebuilt.Events);
+        var found = (await Open("after")).State;
+        Assert.Equal(Show(record.State), Show(found));
+        Assert.Equal(("alice", "vision"), (found.SubmittedBy, found.Team));
     }
 
     [Fact]
-    public async Task A_running_sweep_comes_back_stopped_and_continues_with_the_same_decisions()
+    public async Task A_running_sweep_without_a_record_is_only_shown_until_a_user_resumes_it()
     {
         var record = await Open("before");
         await record.Write(Begin("tpe", stopsEarly: true));
         await Run(record, turns: 25);
-        var (lost, written) = (record.State, await File.ReadAllTextAsync(Decisions, Cancellation));
+        var lost = record.State;
         Assert.Equal(SweepPhase.Running, lost.Phase);
 
         // A server that is killed while it writes leaves an incomplete line, which must be ignored.
         await File.AppendAllTextAsync(Decisions, "{\"turn\": 2", Cancellation);
-        var rebuilt = Rebuild(lost);
-        Assert.Equal(SweepPhase.Stopped, rebuilt.State.Phase);
-        Assert.Equal(
-            lost.Trials.Select(trial => (trial.Checkpoints.Count, trial.Step)),
-            rebuilt.State.Trials.Select(trial => (trial.Checkpoints.Count, trial.Step))
-        );
+        var written = await File.ReadAllTextAsync(Decisions, Cancellation);
+        var found = await Open("after");
+        await found.CompleteCopy();
+        Assert.Equal((SweepPhase.Stopped, true), (found.State.Phase, found.State.IsAtRest()));
+        Assert.Equal(Summarize(lost), Summarize(found.State));
         var wasTraining = lost.Live().Where(trial => trial.StartedAt is not null).ToList();
         Assert.NotEmpty(wasTraining);
         Assert.All(wasTraining, trial =>
         {
-            var times = rebuilt.State.Trials[trial.Index].Report.Times!;
+            var times = found.State.Trials[trial.Index].Report.Times!;
             Assert.Equal((trial.Report.Times!.DeviceTime, true), (times.DeviceTime, times.IsPartial));
         });
-        var journal = Journal("after");
-        Assert.True(await SweepRecord.TryRestore(journal, "s", rebuilt, written.Length));
-        Assert.False(await SweepRecord.TryRestore(journal, "s", rebuilt, written.Length));
+
+        // Another cluster may be training the sweep, so nothing was written, and its next decision is noticed.
+        Assert.Equal(written, await File.ReadAllTextAsync(Decisions, Cancellation));
+        Assert.Equal((false, false), ((await Open("after")).IsKnown, found.IsStale));
+        await Run(record, turns: 1);
+        Assert.True(found.IsStale);
+
+        await found.Open();
+        await found.Write(SweepControl.Resume(found.State, null));
+        File.Delete(Decisions);
+        found = await Open("after");
+        Assert.Equal(Summarize(record.State), Summarize(found.State));
+        await Run(found, turns: int.MaxValue);
+        Assert.Equal((SweepPhase.Succeeded, 12), (found.State.Phase, found.State.Trials.Count));
+    }
+
+    [Fact]
+    public async Task An_old_record_catches_up_with_the_folder_and_keeps_that()
+    {
+        var current = await Open("current");
+        await current.Write(Begin("tpe", stopsEarly: true));
+        await Run(current, turns: 3);
+        await (await Open("old")).Write(current.State);
+        await Run(current, turns: 25);
+
+        var old = await Open("old");
+        Assert.Equal((SweepPhase.Running, Summarize(current.State)), (old.State.Phase, Summarize(old.State)));
+        File.Delete(Decisions);
+        Assert.Equal(Summarize(current.State), Summarize((await Open("old")).State));
+    }
+
+    [Theory]
+    [InlineData(0, null)]
+    [InlineData(3, null)]
+    [InlineData(3, "damaged")]
+    public async Task A_damaged_file_is_not_believed_and_is_kept(int line, string? text)
+    {
+        var record = await Open("before");
+        await record.Write(Begin("random", stopsEarly: false));
+        await Run(record, turns: 6);
+        List<string?> lines = [.. await File.ReadAllLinesAsync(Decisions, Cancellation)];
+        lines[line] = text;
+        await File.WriteAllLinesAsync(Decisions, lines.OfType<string>(), Cancellation);
 
         record = await Open("after");
-        Assert.Equal(rebuilt.State.Reason, record.State.Reason);
-        await record.Write(SweepPlan.Resume(record.State, null));
-        await Run(record, turns: int.MaxValue);
-        Assert.Equal((SweepPhase.Succeeded, 12), (record.State.Phase, record.State.Trials.Count));
-        Assert.StartsWith(written, await File.ReadAllTextAsync(Decisions, Cancellation), StringComparison.Ordinal);
-        var replay = SweepReplay.Check(DecisionFile.Read(Decisions));
-        Assert.Equal(("", "", null), (replay.Written, replay.Again, replay.Turn));
+        Assert.Null(record.State.Spec);
+        await record.Write(Begin("random", stopsEarly: false));
+        var kept = Assert.Single(Directory.GetFiles(Results, "*.old-*"));
+        Assert.Equal(lines.OfType<string>(), await File.ReadAllLinesAsync(kept, Cancellation));
     }
 
     public void Dispose()
@@ -119,7 +151,7 @@ public sealed class RebuiltSweepTests : IDisposable
                 );
             }
 
-            await record.Write(SweepPlan.Next(state), state);
+            await record.Write(SweepPlan.Next(state));
         }
     }
 
@@ -174,20 +206,12 @@ public sealed class RebuiltSweepTests : IDisposable
         };
     }
 
-    /// <summary>Rebuilds the record of a sweep from its decision file and from what its other files would contain.</summary>
-    private RebuiltSweep Rebuild(CoordinatorState lost) =>
-        RebuiltSweep.Create(
-            [.. DecisionFile.Read(Decisions)],
-            ResultsJson.Read<Sweep>(ResultsJson.Write(Show(lost))),
-            (index, _) =>
-                new TrialResults(
-                    new FoundCheckpoints(
-                        lost.Trials[index].Checkpoints.Count == 0 ? 0u : 1,
-                        lost.Trials[index].Checkpoints,
-                        []
-                    ),
-                    _reports.GetValueOrDefault(index) ?? []
-                )
+    private static string Summarize(CoordinatorState state) =>
+        string.Join(
+            '\n',
+            state.Trials.Select(trial =>
+                $"{trial.Parameters} {trial.Step} {trial.Values.Count} {trial.Checkpoints.LastOrDefault()?.Name}"
+            )
         );
 
     /// <summary>Returns the sweep and its trials as the API shows them.</summary>
@@ -200,20 +224,7 @@ public sealed class RebuiltSweepTests : IDisposable
             _results.Options
         );
 
-    private FolderJournal Journal(string name) =>
-        new(new FolderStore(new FolderOptions { Path = Path.Combine(_folder.Path, name) }));
-
-    private async Task<SweepRecord> Open(string name)
-    {
-        var store = new FolderStore(new FolderOptions { Path = Path.Combine(_folder.Path, name) });
-        var record = new SweepRecord(
-            "s",
-            new StoredHead(store, "s"),
-            new FolderJournal(store),
-            new DecisionFile(Results),
-            (_, _) => { }
-        );
-        await record.Open();
-        return record;
-    }
+    /// <param name="cluster">Each name has its own journal. All share the sweep's folder.</param>
+    private Task<SweepRecord> Open(string cluster) =>
+        Records.Open(Records.Journal(Path.Combine(_folder.Path, cluster)), Results);
 }

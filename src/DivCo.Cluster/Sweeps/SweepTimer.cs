@@ -1,0 +1,45 @@
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>
+/// The timer that wakes a sweep's grain every second while there is something to do.
+/// After a crash, an Orleans reminder activates the grain again on another silo.
+/// </summary>
+internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
+{
+    private const string Reminder = "advance";
+
+    /// <summary>Interval of the reminder. If a silo dies, its sweeps continue on another silo after this time at the latest.</summary>
+    private static readonly TimeSpan _afterCrash = TimeSpan.FromSeconds(10);
+
+    private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
+
+    private IGrainTimer? _timer;
+    private IGrainReminder? _reminder;
+
+    /// <summary>Registers the reminder, unless this activation has done so already.</summary>
+    public async Task RegisterReminder() =>
+        _reminder ??= await grain.RegisterOrUpdateReminder(Reminder, _afterCrash, _afterCrash);
+
+    public void Start() =>
+        _timer ??= grain.RegisterGrainTimer(
+            _ => onWake(),
+            new GrainTimerCreationOptions(TimeSpan.Zero, _period) { KeepAlive = true }
+        );
+
+    /// <summary>
+    /// Wakes the grain as soon as it has finished its current work. Several calls
+    /// in the meantime wake it only once. Does nothing if the timer was stopped.
+    /// </summary>
+    public void Notify() => _timer?.Change(TimeSpan.Zero, _period);
+
+    /// <summary>Stops the timer and the reminder. Called when the sweep has nothing left to do.</summary>
+    public async Task Stop()
+    {
+        _timer?.Dispose();
+        (_timer, _reminder) = (null, null);
+        if (await grain.GetReminder(Reminder) is { } reminder)
+        {
+            await grain.UnregisterReminder(reminder);
+        }
+    }
+}
