@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Collectives.Exchange;
 
 namespace DivCo.Cluster.Server;
 
@@ -30,6 +31,12 @@ internal sealed class ServerMetrics(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         CreateGauges();
+        if (options.Role != ServerRole.Gateway)
+        {
+            ExchangeTelemetry.InitializeCounters();
+            ClusterTelemetry.InitializeCounters();
+        }
+
         using var timer = new PeriodicTimer(_period, time);
         do
         {

@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Collectives.Exchange;
 using DivCo.Training;
@@ -43,12 +42,7 @@ internal static class TelemetryHosting
             .WithMetrics(metrics =>
             {
                 metrics
-                    .AddMeter(
-                        TrainingTelemetry.Name,
-                        ExchangeTelemetry.Name,
-                        ClusterTelemetry.Name,
-                        HardwareMetrics.Name
-                    )
+                    .AddMeter(TrainingTelemetry.Name, ExchangeTelemetry.Name, ClusterTelemetry.Name)
                     .AddMeter("System.Runtime", "Microsoft.AspNetCore.Hosting", "Microsoft.Orleans")
                     .AddView(OrleansMetrics.View);
                 if (options.Metrics)
@@ -56,7 +50,6 @@ internal static class TelemetryHosting
                     metrics.AddPrometheusExporter(prometheus => prometheus.ScrapeResponseCacheDurationMilliseconds = 0);
                 }
             });
-        builder.Services.AddHostedService<HardwareMetrics>();
         builder.Services.AddHostedService<ServerMetrics>();
         if (exports)
         {

@@ -35,7 +35,7 @@ internal static class MachineReport
 
         foreach (var gpu in driver.Gpus)
         {
-            var used = Nvml.Read(gpu.Id) is { } reading ? $"{reading.UsedBytes / Gibi:0.0} of " : "";
+            var used = Nvml.ReadUsedBytes(gpu.Id) is { } bytes ? $"{bytes / Gibi:0.0} of " : "";
             terminal.Out.WriteLine(
                 $"cuda:{gpu.Number}  {gpu.Model}, {used}{gpu.MemoryBytes / Gibi:0.0} GiB, compute capability {gpu.ComputeCapability}, GPU-{gpu.Id}"
             );
@@ -117,7 +117,7 @@ internal static class MachineReport
                     ["id"] = $"GPU-{gpu.Id}",
                     ["model"] = gpu.Model,
                     ["memory_bytes"] = gpu.MemoryBytes,
-                    ["memory_used_bytes"] = Nvml.Read(gpu.Id)?.UsedBytes,
+                    ["memory_used_bytes"] = Nvml.ReadUsedBytes(gpu.Id),
                     ["compute_capability"] = $"{gpu.ComputeCapability}",
                 }),
             ]),

@@ -94,7 +94,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         );
         return new StepMeasurement(
             new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
-            slot.Gpu is { } gpu ? Nvml.Read(gpu.Id)?.UsedBytes : Process.GetCurrentProcess().PeakWorkingSet64,
+            slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Process.GetCurrentProcess().PeakWorkingSet64,
             written?.Manifest.Files.Values.Sum(file => file.Bytes)
         );
     }
