@@ -106,12 +106,6 @@ internal static class ClusterTelemetry
         "Trials waiting for devices, reported by the device pool. The tag divco.reason is devices, or limit if limits.max_concurrent delays them"
     );
 
-    public static readonly UpDownCounter<long> MissingServers = _meter.CreateUpDownCounter<long>(
-        "divco.server.missing",
-        "{server}",
-        "Servers with devices that left the cluster without shutting down and haven't returned, reported by the device pool"
-    );
-
     public static readonly UpDownCounter<long> Stalled = _meter.CreateUpDownCounter<long>(
         "divco.trial.stalled",
         "{trial}",

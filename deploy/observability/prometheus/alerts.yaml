@@ -25,15 +25,6 @@ groups:
         annotations:
           summary: "the server at {{ $labels.instance }} runs, but isn't part of the cluster"
           runbook: "Open /health/ready on its admin port to see the reason. Usually the network between the servers is cut, or the versions differ."
-      # Counts only servers that no other alert reports, such as those whose machine and scrape target are both gone.
-      - alert: DivcoServerMissing
-        expr: >
-          sum(divco_server_missing) > (count(up{job=~"(.+/)?divco"} == 0 or divco_server_ready == 0) or vector(0))
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "a server with devices left the cluster without shutting down, and hasn't returned ({{ $value }} in total)"
-          runbook: "Search the servers' logs for 'has not reported' to see their names, and start them again. If you removed them for good, the alert ends after a day."
 
       # Records
       - alert: DivcoRedisDown
@@ -100,12 +91,12 @@ groups:
 
       # Devices
       - alert: DivcoDeviceLost
-        expr: sum(divco_device_count{divco_state="lost"}) > 0
+        expr: divco_server_devices < max_over_time(divco_server_devices[1d])
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "a device is gone since its server crashed ({{ $value }} in total)"
-          runbook: "Search the servers' logs for 'is lost' to see which. On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot."
+          summary: "the server at {{ $labels.instance }} came back with fewer devices"
+          runbook: "On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot. If you took it away on purpose, the alert ends after a day."
 
       # Trials
       - alert: DivcoTrialStalled

@@ -29,18 +29,17 @@ internal sealed class DevicePoolGrain(
 
     private IGrainTimer? _timer;
     private Obstacle? _obstacle;
-    private IReadOnlyList<string> _lost = [];
 
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        _liveness.Restore(state.State.Leases.Values, state.State.Expected);
+        _liveness.Restore(state.State.Leases.Values);
         _timer = this.RegisterGrainTimer(RunTurn, new GrainTimerCreationOptions(_period, _period) { KeepAlive = true });
         return Task.CompletedTask;
     }
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        _gauges.Clear();
+        _gauges.Set(new DevicePoolState(), [], []); // from now on, another silo reports the numbers
         return Task.CompletedTask;
     }
 
@@ -50,16 +49,10 @@ internal sealed class DevicePoolGrain(
         return Task.CompletedTask;
     }
 
-    public async Task Withdraw(string silo)
+    public Task Withdraw(string silo)
     {
         _liveness.Withdraw(silo);
-
-        // Don't wait for the next turn: the pool might run on this silo and shut down too.
-        var next = UpdateExpectedDevices(state.State);
-        if (!ReferenceEquals(next, state.State))
-        {
-            await state.Write(next, DeactivateOnIdle);
-        }
+        return Task.CompletedTask;
     }
 
     public Task<LeaseDecision> Acquire(WaitingTrial waiter)
@@ -186,7 +179,6 @@ internal sealed class DevicePoolGrain(
             .ToList();
         var next = over.Aggregate(state.State, (pool, lease) => DeviceLeases.Release(pool, lease.TrialId, lease.Token));
         (next, var granted) = DeviceLeases.GrantWaiting(next, GetAnnouncedDevices(), _liveness.Waiting);
-        next = UpdateExpectedDevices(next);
         if (!ReferenceEquals(next, state.State))
         {
             try
@@ -231,30 +223,5 @@ internal sealed class DevicePoolGrain(
         UpdateGauges();
     }
 
-    /// <summary>
-    /// Returns the state with the current list of devices that the pool expects to see. Returns the same object if the list hasn't changed.
-    /// </summary>
-    private DevicePoolState UpdateExpectedDevices(DevicePoolState pool)
-    {
-        var expected = _liveness.Expected;
-        return expected.Count == pool.Expected.Count && !expected.Except(pool.Expected).Any()
-            ? pool
-            : pool with
-            {
-                Expected = expected,
-            };
-    }
-
-    private void UpdateGauges()
-    {
-        var lost = _liveness.LostDevices;
-        foreach (var device in lost.Except(_lost))
-        {
-            log.LogWarning("{Device} is lost: its server crashed and restarted without it", device);
-        }
-
-        _lost = lost;
-        _gauges.SetDevices(GetAnnouncedDevices(), state.State, lost.Count, _liveness.MissingSilos.Count);
-        _gauges.SetQueue(state.State, _liveness.Waiting);
-    }
+    private void UpdateGauges() => _gauges.Set(state.State, GetAnnouncedDevices(), _liveness.Waiting);
 }

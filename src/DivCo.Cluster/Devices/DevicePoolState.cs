@@ -1,7 +1,7 @@
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
-/// The stored state of the device pool: leases and the ids of devices. Announcements aren't stored, because silos repeat them.
+/// The stored state of the device pool: its leases. Announcements aren't stored, because silos repeat them.
 /// </summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
@@ -11,12 +11,6 @@ public sealed record DevicePoolState
 
     /// <summary>Leases by the id of the trial that holds them.</summary>
     public Dictionary<string, Lease> Leases { get; set; } = [];
-
-    /// <summary>
-    /// Ids of the devices that the pool expects to see, each with the name of its silo. These are all devices whose silos haven't shut down. The pool
-    /// stores the ids to detect lost devices even after it crashed together with their silo.
-    /// </summary>
-    public Dictionary<string, string> Expected { get; set; } = [];
 }
 
 /// <summary>
@@ -68,47 +62,28 @@ public sealed record LeaseExtension(Lease? Lease, IReadOnlyList<string> Lost, bo
     public string? MakeRoomFor { get; init; }
 }
 
-/// <summary>Gauges for the numbers of devices, missing servers and waiting trials.</summary>
+/// <summary>Gauges for the numbers of devices and waiting trials.</summary>
 internal sealed class PoolGauges
 {
     private readonly GrainGauge _free = CreateDeviceGauge("free");
     private readonly GrainGauge _leased = CreateDeviceGauge("leased");
-    private readonly GrainGauge _lost = CreateDeviceGauge("lost");
-    private readonly GrainGauge _missing = new(ClusterTelemetry.MissingServers);
     private readonly GrainGauge _waitingForDevices = CreateWaitingGauge("devices");
     private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
     private readonly GrainGauge _wanted = new(ClusterTelemetry.WantedDevices);
 
-    public void SetQueue(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
+    public void Set(DevicePoolState state, IReadOnlyCollection<Device> announced, IReadOnlyList<WaitingTrial> waiting)
     {
-        var eligible = DeviceLeases.FindEligible(state, waiting).Count;
+        var (free, eligible) = (
+            DeviceLeases.FindFree(state, announced).Count,
+            DeviceLeases.FindEligible(state, waiting).Count
+        );
+        _free.Set(free);
+        _leased.Set(announced.Count - free);
         _waitingForDevices.Set(eligible);
         _heldBack.Set(waiting.Count - eligible);
 
         // Autoscalers read this metric.
         _wanted.Set(DeviceLeases.CountWanted(state, waiting));
-    }
-
-    /// <param name="lost">Number of devices that were gone when their server came back after a crash.</param>
-    /// <param name="missing">Number of servers that vanished without shutting down.</param>
-    public void SetDevices(IReadOnlyCollection<Device> announced, DevicePoolState state, int lost, int missing)
-    {
-        var leased = state.Leases.Values.SelectMany(lease => lease.Devices).Select(device => device.Id).ToHashSet();
-        var used = announced.Count(device => leased.Contains(device.Id));
-        _leased.Set(used);
-        _free.Set(announced.Count - used);
-        _lost.Set(lost);
-        _missing.Set(missing);
-    }
-
-    /// <summary>Sets all gauges to 0 when the pool moves to another silo. From then on, that silo reports the numbers.</summary>
-    public void Clear()
-    {
-        GrainGauge[] all = [_free, _leased, _lost, _missing, _waitingForDevices, _heldBack, _wanted];
-        foreach (var gauge in all)
-        {
-            gauge.Set(0);
-        }
     }
 
     private static GrainGauge CreateDeviceGauge(string state) =>

@@ -5,7 +5,7 @@ using DivCo.Collectives.Exchange;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>Metrics of the resources that this server needs: disk space, valid certificates and Redis. Runs only if metrics are exported.</summary>
+/// <summary>Metrics of the resources that this server needs: devices, disk space, valid certificates and Redis. Runs only if metrics are exported.</summary>
 /// <param name="redis">Null without Redis, and in a gateway, which doesn't write to Redis.</param>
 internal sealed class ServerMetrics(
     ServerOptions options,
@@ -46,6 +46,12 @@ internal sealed class ServerMetrics(
 
     private void CreateGauges()
     {
+        _meter.CreateObservableGauge(
+            "divco.server.devices",
+            () => options.Devices.Count,
+            "{device}",
+            "Devices that this server has found"
+        );
         _meter.CreateObservableGauge(
             "divco.disk.free",
             () => _disks.Select(disk => new Measurement<long>(disk.FreeBytes, Folder(disk))),

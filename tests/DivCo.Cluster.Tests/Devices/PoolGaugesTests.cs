@@ -34,13 +34,12 @@ public sealed class PoolGaugesTests
         Device[] devices = [Of("cpu0"), Of("cpu1")];
         var state = new DevicePoolState { Leases = { ["t/0"] = new Lease("t/0", 1, [devices[0]]) } };
         var gauges = new PoolGauges();
-        gauges.SetDevices(devices, state, lost: 1, missing: 1);
-        gauges.SetQueue(state, [new WaitingTrial("t/1", 2)]);
+        gauges.Set(state, devices, [new WaitingTrial("t/1", 2)]);
         Assert.Equal(
-            ["divco.device.count 3", "divco.device.wanted 3", "divco.queue.length 1", "divco.server.missing 1"],
+            ["divco.device.count 2", "divco.device.wanted 3", "divco.queue.length 1"],
             sums.Select(sum => $"{sum.Key} {sum.Value}").Order()
         );
-        gauges.Clear();
+        gauges.Set(new DevicePoolState(), [], []);
         Assert.All(sums.Values, sum => Assert.Equal(0, sum));
     }
 

@@ -26,7 +26,7 @@ public sealed class PoolLivenessTests
     public void The_holder_of_a_restored_lease_is_woken_long_before_the_lease_expires()
     {
         var lease = new Lease("t/0", 1, [Of("a")]);
-        _liveness.Restore([lease], new Dictionary<string, string>());
+        _liveness.Restore([lease]);
         _time.Advance(TimeSpan.FromSeconds(3));
         Assert.Equal((true, false), (_liveness.IsLate(lease), _liveness.IsOverdue(lease)));
         _liveness.Renew(lease.TrialId);
@@ -83,7 +83,7 @@ public sealed class PoolLivenessTests
     public void A_lease_is_overdue_unless_it_is_renewed_and_a_pool_that_moved_gives_it_a_full_period()
     {
         var (first, second) = (new Lease("t/0", 1, [Of("a")]), new Lease("t/1", 2, [Of("b")]));
-        _liveness.Restore([first, second], new Dictionary<string, string>());
+        _liveness.Restore([first, second]);
         Assert.Equal(["a/cpu0", "b/cpu0"], _liveness.Devices.Select(device => device.Id));
         _time.Advance(TimeSpan.FromSeconds(10));
         Assert.False(_liveness.IsOverdue(first));
@@ -96,93 +96,5 @@ public sealed class PoolLivenessTests
         Assert.True(_liveness.IsOverdue(second));
     }
 
-    [Fact]
-    public void A_silo_that_vanishes_is_missing_until_it_is_back_and_one_that_shuts_down_is_not()
-    {
-        _liveness.Announce("a", [Of("a")]);
-        _liveness.Announce("b", [Of("b")]);
-        _liveness.Announce("control", []);
-        _liveness.Withdraw("b");
-        _time.Advance(TimeSpan.FromSeconds(11));
-        Assert.Equal(["a", "control"], _liveness.RemoveSilent().Order());
-        Assert.Equal(["a"], _liveness.MissingSilos);
-
-        _liveness.Announce("a", [Of("a")]);
-        Assert.Empty(_liveness.MissingSilos);
-        Assert.Empty(_liveness.LostDevices);
-    }
-
-    [Fact]
-    public void A_device_is_lost_if_its_silo_crashes_and_returns_without_it()
-    {
-        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
-        _liveness.Announce("a", [Of("a")]);
-        Assert.Equal(["a/cpu1"], _liveness.LostDevices);
-        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
-        Assert.Empty(_liveness.LostDevices);
-
-        // An operator restarts the silo with fewer devices on purpose, so the missing device doesn't count as lost.
-        _liveness.Withdraw("a");
-        _liveness.Announce("a", [Of("a")]);
-        Assert.Empty(_liveness.LostDevices);
-    }
-
-    [Fact]
-    public void A_pod_that_moves_to_a_node_with_other_GPUs_has_lost_only_those_that_it_has_fewer()
-    {
-        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
-        _liveness.Announce("b", [Of("b")]);
-        _liveness.Announce("a", [Of("a", 2), Of("a", 3)]);
-        Assert.Empty(_liveness.LostDevices);
-
-        _liveness.Announce("a", [Of("a", 4)]);
-        Assert.Single(_liveness.LostDevices);
-        _liveness.Announce("a", [Of("a", 4)]);
-        Assert.Single(_liveness.LostDevices);
-        _liveness.Announce("a", [Of("a", 4), Of("a", 5)]);
-        Assert.Empty(_liveness.LostDevices);
-    }
-
-    [Fact]
-    public void A_pool_that_moved_reports_silos_and_devices_that_do_not_return()
-    {
-        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
-        _liveness.Announce("b", [Of("b")]);
-        _liveness.Announce("c", [Of("c")]);
-
-        var moved = new PoolLiveness(TimeSpan.FromSeconds(10), _time);
-        moved.Restore([new Lease("t/0", 1, [Of("a")])], _liveness.Expected);
-        Assert.Empty(moved.MissingSilos);
-        Assert.Empty(moved.LostDevices);
-        moved.Announce("a", [Of("a")]);
-        Assert.Equal(["a/cpu1"], moved.LostDevices);
-        moved.Withdraw("b");
-        _time.Advance(TimeSpan.FromSeconds(9));
-        Assert.Empty(moved.MissingSilos);
-        moved.Announce("a", [Of("a")]);
-        _time.Advance(TimeSpan.FromSeconds(2));
-        Assert.Empty(moved.RemoveSilent());
-        Assert.Equal(["c"], moved.MissingSilos);
-        Assert.Equal(["a/cpu0", "a/cpu1", "c/cpu0"], moved.Expected.Keys.Order());
-
-        _time.Advance(TimeSpan.FromDays(1));
-        moved.RemoveSilent();
-        Assert.Empty(moved.MissingSilos);
-    }
-
-    [Fact]
-    public void Nobody_expects_a_silo_or_device_any_more_after_a_day()
-    {
-        _liveness.Announce("a", [Of("a"), Of("a", 1)]);
-        _liveness.Announce("b", [Of("b")]);
-        _time.Advance(TimeSpan.FromHours(25));
-        _liveness.Announce("a", [Of("a")]);
-        Assert.Equal(["a/cpu1"], _liveness.LostDevices);
-        Assert.Equal(["b"], _liveness.RemoveSilent());
-        Assert.Empty(_liveness.MissingSilos);
-        Assert.Empty(_liveness.LostDevices);
-    }
-
-    private static Device Of(string silo, int number = 0) =>
-        new($"{silo}/cpu{number}", silo, "avx2", new Uri("http://127.0.0.1:1"), "1");
+    private static Device Of(string silo) => new($"{silo}/cpu0", silo, "avx2", new Uri("http://127.0.0.1:1"), "1");
 }

@@ -78,10 +78,6 @@ public sealed partial class AlertTests
 
         await south.Kill();
         await Fires("DivcoServerDown");
-        await Deadline.Until("the device pool to miss the server", async () =>
-            await prometheus.Answers("divco_server_missing == 1") == 1 ? "missing" : null
-        );
-        await Fires("DivcoServerDown");
 
         // Waits until exactly these alerts fire. The test fails if another alert fires.
         async Task Fires(params string[] expected)

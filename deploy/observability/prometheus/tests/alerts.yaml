@@ -17,10 +17,8 @@ tests:
       - {series: 'divco_server_ready{instance="a:7402"}', values: "1x50 _ 0 1x67 _x2 0 1x120"}
       - {series: 'divco_server_ready{instance="b:7402"}', values: "1x100 _ 0 1x17 _x2 0 1x120"}
       - {series: 'divco_server_ready{instance="gate:7402"}', values: "1x120 _x2 0 1x120"}
-      # Server a crashes once and comes back.
-      - {series: 'divco_server_missing{instance="b:7402"}', values: "0x50 1x1 0x190"}
       - {series: 'divco_device_count{divco_state="free", instance="b:7402"}', values: "0x30 2x30 0x90 3x90"}
-      - {series: 'divco_device_count{divco_state="lost", instance="b:7402"}', values: "0x240"}
+      - {series: 'divco_server_devices{instance="b:7402"}', values: "2x100 _ 2x18 _x2 3x118"}
       - {series: 'divco_redis_up{instance="a:7402"}', values: "1x150 0 1x90"}
       - {series: 'divco_records_lost{instance="a:7402"}', values: "0x240"}
       # One trial waits for over an hour although devices are free, because it needs more. At times, many wait for busy devices or for their own sweep.
@@ -47,14 +45,13 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[4h]))', eval_time: 240m, exp_samples: []}
 
-  - name: a server that doesn't answer, and that the device pool misses too
+  - name: a server that doesn't answer
     interval: 1m
     input_series:
       - {series: 'up{job="divco", instance="a:7402"}', values: "1x10 0x10"}
       - {series: 'up{job="divco/divco", instance="10.0.0.7:7402"}', values: "1x10 0x10"}
       - {series: 'up{job="divco", instance="b:7402"}', values: "1x20"}
       - {series: 'divco_server_ready{instance="b:7402"}', values: "1x20"}
-      - {series: 'divco_server_missing{instance="b:7402"}', values: "0x10 2x10"}
     alert_rule_test:
       - {eval_time: 12m, alertname: DivcoServerDown}
       - eval_time: 20m
@@ -97,7 +94,6 @@ tests:
       - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
       - {series: 'divco_server_ready{instance="a:7402"}', values: "1x10 0x10"}
       - {series: 'divco_server_ready{instance="b:7402"}', values: "1x20"}
-      - {series: 'divco_server_missing{instance="b:7402"}', values: "0x10 1x10"}
     alert_rule_test:
       - {eval_time: 12m, alertname: DivcoServerNotReady}
       - eval_time: 20m
@@ -111,26 +107,6 @@ tests:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m
         exp_samples: [{labels: '{alertname="DivcoServerNotReady"}', value: 1}]
-
-  - name: a worker whose machine and scrape target are gone
-    interval: 1m
-    input_series:
-      - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
-      - {series: 'up{job="divco", instance="b:7402"}', values: "1x10 _x10"}
-      - {series: 'divco_server_missing{instance="a:7402"}', values: "0x10 1x10"}
-    alert_rule_test:
-      - {eval_time: 12m, alertname: DivcoServerMissing}
-      - eval_time: 20m
-        alertname: DivcoServerMissing
-        exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations:
-              summary: "a server with devices left the cluster without shutting down, and hasn't returned (1 in total)"
-              runbook: "Search the servers' logs for 'has not reported' to see their names, and start them again. If you removed them for good, the alert ends after a day."
-    promql_expr_test:
-      - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="DivcoServerMissing"}', value: 1}]
 
   - name: Redis is away, and writes are slow until it is back
     interval: 1m
@@ -295,16 +271,16 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
-      - {series: 'divco_device_count{divco_state="lost", instance="a:7402"}', values: "0x10 1x10"}
+      - {series: 'divco_server_devices{instance="a:7402"}', values: "2x10 1x10"}
     alert_rule_test:
       - {eval_time: 11m, alertname: DivcoDeviceLost}
       - eval_time: 20m
         alertname: DivcoDeviceLost
         exp_alerts:
-          - exp_labels: {severity: critical}
+          - exp_labels: {severity: critical, instance: "a:7402"}
             exp_annotations:
-              summary: "a device is gone since its server crashed (1 in total)"
-              runbook: "Search the servers' logs for 'is lost' to see which. On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot."
+              summary: "the server at a:7402 came back with fewer devices"
+              runbook: "On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot. If you took it away on purpose, the alert ends after a day."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m
