@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Text.Json;
@@ -18,29 +17,8 @@ internal static class ClusterTelemetry
 
     public const string Reason = "divco.reason";
 
-    private static readonly (string State, string Reason)[] _sweepCauses =
-    [
-        ("running", "submitted"),
-        ("running", "resumed"),
-        ("stopping", "asked"),
-        ("stopping", "failures"),
-        ("succeeded", "completed"),
-        ("stopped", "asked"),
-        ("failed", "failures"),
-    ];
-
-    private static readonly (string State, string Reason)[] _trialCauses =
-    [
-        ("queued", "ordered"),
-        ("queued", "lease_lost"),
-        ("running", "leased"),
-        ("succeeded", "completed"),
-        ("stopped", "asked"),
-        ("failed", "failures"),
-    ];
-
     /// <summary>Values of the tag divco.cause: the reason why a trial's workers were regrouped. Each new group starts a new quorum epoch.</summary>
-    internal static readonly string[] QuorumCauses =
+    private static readonly string[] _quorumCauses =
     [
         "first",
         "failed",
@@ -139,16 +117,10 @@ internal static class ClusterTelemetry
         "Devices that trials use or wait for, for autoscalers; reported by the device pool"
     );
 
-    private static readonly Counter<long> _sweepTransitions = _meter.CreateCounter<long>(
-        "divco.sweep.transitions",
-        "{sweep}",
-        "Changes of a sweep's state, by new state and reason"
-    );
-
     private static readonly Counter<long> _trialTransitions = _meter.CreateCounter<long>(
         "divco.trial.transitions",
         "{trial}",
-        "Changes of a trial's state, by new state and reason"
+        "Changes of a trial's state, by new state"
     );
 
     private static readonly Counter<long> _quorumChanges = _meter.CreateCounter<long>(
@@ -173,43 +145,25 @@ internal static class ClusterTelemetry
         _times
     );
 
-    private static readonly Counter<long> _leases = _meter.CreateCounter<long>(
-        "divco.lease.changes",
-        "{lease}",
-        "Device leases that were granted, grown, ended or expired"
-    );
-
     private static readonly Counter<double> _deviceTime = _meter.CreateCounter<double>(
         "divco.device.time",
         "s",
         "Time of each device while it was leased to a trial, by owner and team of the sweep"
     );
 
-    private static readonly OwnerTags _owners = new(200);
-
     /// <summary>
     /// Adds zero to every counter. Otherwise, a counter's time series would begin with its first event, and rates would miss that event.
     /// </summary>
     public static void InitializeCounters()
     {
-        foreach (var cause in QuorumCauses)
+        foreach (var cause in _quorumCauses)
         {
             _quorumChanges.Add(0, new KeyValuePair<string, object?>("divco.cause", cause));
         }
 
-        foreach (var change in (string[])["granted", "grown", "ended", "expired"])
+        foreach (var state in (string[])["queued", "running", "succeeded", "stopped", "failed"])
         {
-            _leases.Add(0, new KeyValuePair<string, object?>("divco.change", change));
-        }
-
-        foreach (var (state, reason) in _sweepCauses)
-        {
-            _sweepTransitions.Add(0, new(State, state), new(Reason, reason));
-        }
-
-        foreach (var (state, reason) in _trialCauses)
-        {
-            _trialTransitions.Add(0, new(State, state), new(Reason, reason));
+            _trialTransitions.Add(0, new KeyValuePair<string, object?>(State, state));
         }
     }
 
@@ -218,57 +172,23 @@ internal static class ClusterTelemetry
     /// <summary>Sets whether this server has found that the cluster's records are lost. If true, the alert DivcoRecordsLost fires.</summary>
     public static void SetRecordsLost(bool areLost) => _areRecordsLost = areLost;
 
-    public static void CountSweepTransition(string state, string reason) =>
-        _sweepTransitions.Add(1, new(State, state), new(Reason, reason));
-
-    public static void CountTrialTransition(string state, string reason) =>
-        _trialTransitions.Add(1, new(State, state), new(Reason, reason));
+    public static void CountTrialTransition(string state) =>
+        _trialTransitions.Add(1, new KeyValuePair<string, object?>(State, state));
 
     public static void CountQuorumChange(string cause) =>
         _quorumChanges.Add(1, new KeyValuePair<string, object?>("divco.cause", cause));
 
     public static void RecordQuorumTime(TimeSpan after) => _quorumTimes.Record(after.TotalSeconds);
 
-    public static void CountLeaseChange(string change) =>
-        _leases.Add(1, new KeyValuePair<string, object?>("divco.change", change));
-
     /// <param name="owner">Null if the owner isn't known.</param>
     /// <param name="team">Null if the owner has no team.</param>
     public static void CountDeviceTime(TimeSpan time, string? owner, string? team) =>
-        _deviceTime.Add(time.TotalSeconds, _owners.Get(owner, team));
+        _deviceTime.Add(time.TotalSeconds, new("divco.owner", owner ?? "unknown"), new("divco.team", team ?? ""));
 
     public static void RecordQueueTime(TimeSpan waited) => _queueTimes.Record(waited.TotalSeconds);
 
     public static string ToSnakeCase<T>(T value)
         where T : struct, Enum => JsonNamingPolicy.SnakeCaseLower.ConvertName($"{value}");
-}
-
-/// <summary>
-/// Metric tags for owners and teams. Each pair of owner and team becomes a time series, so the number of pairs is limited. All owners beyond the
-/// limit share the tag "other".
-/// </summary>
-internal sealed class OwnerTags(int max)
-{
-    private static readonly KeyValuePair<string, object?>[] _others = Create("other", "other");
-    private readonly ConcurrentDictionary<(string? Owner, string? Team), KeyValuePair<string, object?>[]> _known = [];
-
-    public KeyValuePair<string, object?>[] Get(string? owner, string? team)
-    {
-        if (_known.TryGetValue((owner, team), out var tags))
-        {
-            return tags;
-        }
-
-        lock (_known)
-        {
-            return _known.Count < max
-                ? _known.GetOrAdd((owner, team), Create(owner ?? "unknown", team ?? ""))
-                : _others;
-        }
-    }
-
-    private static KeyValuePair<string, object?>[] Create(string owner, string team) =>
-        [new("divco.owner", owner), new("divco.team", team)];
 }
 
 /// <summary>A value in an up-down counter that a grain can set, instead of adding to it.</summary>

@@ -122,7 +122,6 @@ internal sealed class DevicePoolGrain(
         {
             await state.Write(DeviceLeases.Grant(state.State, lease), DeactivateOnIdle);
             log.LogInformation("{Trial}: {Reason}", trialId, decision.Reason);
-            ClusterTelemetry.CountLeaseChange("grown");
         }
 
         return decision;
@@ -203,7 +202,6 @@ internal sealed class DevicePoolGrain(
         {
             _liveness.RemoveLease(lease.TrialId);
             var change = _returned.Remove(lease.TrialId) ? "ended" : "expired";
-            ClusterTelemetry.CountLeaseChange(change);
             log.LogInformation("The lease of {Trial} has {Change}: its devices are free again", lease.TrialId, change);
         }
 
@@ -214,7 +212,6 @@ internal sealed class DevicePoolGrain(
                 lease.TrialId,
                 string.Join(", ", lease.Devices.Select(device => device.Id))
             );
-            ClusterTelemetry.CountLeaseChange("granted");
             ClusterTelemetry.RecordQueueTime(_liveness.WaitOf(lease.TrialId));
             _liveness.Renew(lease.TrialId);
             GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();

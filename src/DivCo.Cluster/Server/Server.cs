@@ -334,7 +334,6 @@ internal static class Server
         builder.Services.AddSingleton<DeviceAnnouncer>();
         builder.Services.AddHostedService(services => services.GetRequiredService<DeviceAnnouncer>());
         builder.Services.AddHostedService<DrainOnShutdown>();
-        builder.Services.AddHostedService<MembershipLog>();
         if (options.IdleLimit is not null)
         {
             builder.Services.AddHostedService<IdleWatch>();

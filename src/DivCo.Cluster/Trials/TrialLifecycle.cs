@@ -339,19 +339,6 @@ internal static class TrialLifecycle
         before.Phase.HasEnded()
         && after with { Lease = before.Lease, Order = before.Order, Proposals = before.Proposals } == before;
 
-    /// <summary>Returns the reason for the trial's phase in one word, for metrics.</summary>
-    public static string GetCause(TrialState before, TrialState after) =>
-        after.Phase switch
-        {
-            TrialPhase.Queued => before.Phase == TrialPhase.Running && before.Order?.Run == after.Order?.Run
-                ? "lease_lost"
-                : "ordered",
-            TrialPhase.Running => "leased",
-            TrialPhase.Succeeded => "completed",
-            TrialPhase.Stopped => "asked",
-            _ => "failures",
-        };
-
     /// <summary>
     /// Stops a trial that no quorum is training. If the trial was about to continue
     /// from a state of an earlier trial, that state becomes its last checkpoint.

@@ -24,10 +24,7 @@ internal sealed class TrialMeter(TimeProvider time)
 
         if (before is not null && (before.Order is null || before.Phase != now.Phase))
         {
-            ClusterTelemetry.CountTrialTransition(
-                ClusterTelemetry.ToSnakeCase(now.Phase),
-                TrialLifecycle.GetCause(before, now)
-            );
+            ClusterTelemetry.CountTrialTransition(ClusterTelemetry.ToSnakeCase(now.Phase));
         }
     }
 
