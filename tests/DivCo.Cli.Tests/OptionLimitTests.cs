@@ -68,8 +68,6 @@ public sealed class OptionLimitTests : IDisposable
                 == System.Net.IPEndPoint.MaxPort,
             "idle_minutes" => TimeSpan.FromMinutes(settings.IdleMinutes!.Value).TotalMilliseconds < int.MaxValue, // the longest wait of a timer
             "upload_gigabytes" => $"{(long)(settings.UploadGigabytes * 1e9)}".Length <= 16, // the digits in the name of a part
-            "sim_faults" => Simulation.Read(configuration) is { Faults: 1 } simulation
-                && (simulation.Step * Largest("trial.steps")).Days > 0,
             "parent_pid" or "stop_after_step" => (int?)property.GetValue(settings) == int.MaxValue, // they are only compared
             _ => throw new InvalidOperationException($"{key} has no case"),
         };

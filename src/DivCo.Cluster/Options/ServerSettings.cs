@@ -42,14 +42,6 @@ internal sealed class ServerSettings
     [Description("Duration of a step on simulated devices (default: 1ms)")]
     public string? SimStep { get; init; }
 
-    [
-        Description(
-            "Share of trials that die, stall or collapse on simulated devices; always the same trials (default: 0)"
-        ),
-        Range(0.0, 1.0, ErrorMessage = "must be a share of the trials, from 0 to 1, such as 0.01")
-    ]
-    public double? SimFaults { get; init; }
-
     [Description("Folder for specs, metrics, checkpoints and pictures, shared by all servers")]
     public string Results { get; init; } = "results";
 

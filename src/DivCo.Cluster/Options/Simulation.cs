@@ -8,8 +8,7 @@ namespace DivCo.Cluster.Options;
 /// in separate folders, so that they never mix with real ones, even after a restart.
 /// </summary>
 /// <param name="Step">Duration of a step.</param>
-/// <param name="Faults">Share of trials that die, stall or collapse.</param>
-internal sealed record Simulation(TimeSpan Step, double Faults)
+internal sealed record Simulation(TimeSpan Step)
 {
     /// <summary>Hardware class and model of simulated devices, as shown to users.</summary>
     public const string Name = "simulated";
@@ -17,21 +16,18 @@ internal sealed record Simulation(TimeSpan Step, double Faults)
     /// <summary>Returns the folder that a simulated cluster uses instead of <paramref name="folder"/>.</summary>
     public static string FolderIn(string folder) => folder == "" ? "" : Path.Combine(folder, "_" + Name);
 
-    /// <summary>Reads the simulation settings. If the devices are real, returns null, and adds an error for each simulation setting.</summary>
+    /// <summary>Reads the simulation settings. If the devices are real, returns null, and adds an error if there is a simulation setting.</summary>
     public static Simulation? Read(ServerConfiguration configuration)
     {
         var settings = configuration.Settings;
         if (DeviceChoice.ParseForServer(settings.Devices) is not { IsSimulated: true })
         {
-            foreach (
-                var (name, value) in ((string, object?)[])
-                    [(nameof(settings.SimStep), settings.SimStep), (nameof(settings.SimFaults), settings.SimFaults)]
-            )
+            if (settings.SimStep is not null)
             {
-                if (value is not null)
-                {
-                    configuration.AddError(name, "requires simulated devices, such as --devices sim:16");
-                }
+                configuration.AddError(
+                    nameof(settings.SimStep),
+                    "requires simulated devices, such as --devices sim:16"
+                );
             }
 
             return null;
@@ -43,7 +39,7 @@ internal sealed record Simulation(TimeSpan Step, double Faults)
             configuration.AddError(nameof(settings.SimStep), "must be from 0.01ms to 600s, such as 1ms or 2.5s");
         }
 
-        return new Simulation(TimeSpan.FromMilliseconds(step ?? 1), settings.SimFaults ?? 0);
+        return new Simulation(TimeSpan.FromMilliseconds(step ?? 1));
     }
 
     private static double? Milliseconds(string text)

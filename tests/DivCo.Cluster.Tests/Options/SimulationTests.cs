@@ -10,10 +10,10 @@ public sealed class SimulationTests
     {
         using var folder = new TemporaryFolder();
         var (real, _) = Resolve(folder, "cpu:1");
-        var (simulated, _) = Resolve(folder, "sim:3", ("sim_step", "2.5s"), ("sim_faults", "0.25"));
+        var (simulated, _) = Resolve(folder, "sim:3", ("sim_step", "2.5s"));
 
         Assert.Null(real!.Simulation);
-        Assert.Equal(new Cluster.Options.Simulation(TimeSpan.FromSeconds(2.5), 0.25), simulated!.Simulation);
+        Assert.Equal(new Cluster.Options.Simulation(TimeSpan.FromSeconds(2.5)), simulated!.Simulation);
         Assert.Equal(["sim0", "sim1", "sim2"], simulated.Devices.Select(slot => slot.Name));
         Assert.NotEqual(real.Cluster, simulated.Cluster);
         Assert.NotEqual(real.Data, simulated.Data);
@@ -21,17 +21,15 @@ public sealed class SimulationTests
     }
 
     [Theory]
-    [InlineData("sim:2000", "1ms", "0", "--devices sim:2000: ")]
-    [InlineData("sim:2", "0ms", "0", "--sim-step 0ms: ")]
-    [InlineData("sim:2", "1h", "0", "--sim-step 1h: ")]
-    [InlineData("sim:2", "NaNs", "0", "--sim-step NaNs: ")]
-    [InlineData("sim:2", "1ms", "1.1", "--sim-faults 1.1: ")]
-    [InlineData("sim:2", "1ms", "-1", "--sim-faults -1: ")]
-    [InlineData("cpu:2", "5ms", "0", "--sim-step 5ms: requires simulated devices")]
-    public void What_cannot_be_simulated_is_named(string devices, string step, string faults, string error)
+    [InlineData("sim:2000", "1ms", "--devices sim:2000: ")]
+    [InlineData("sim:2", "0ms", "--sim-step 0ms: ")]
+    [InlineData("sim:2", "1h", "--sim-step 1h: ")]
+    [InlineData("sim:2", "NaNs", "--sim-step NaNs: ")]
+    [InlineData("cpu:2", "5ms", "--sim-step 5ms: requires simulated devices")]
+    public void What_cannot_be_simulated_is_named(string devices, string step, string error)
     {
         using var folder = new TemporaryFolder();
-        var (_, errors) = Resolve(folder, devices, ("sim_step", step), ("sim_faults", faults));
+        var (_, errors) = Resolve(folder, devices, ("sim_step", step));
         Assert.Contains(errors, one => one.StartsWith(error, StringComparison.Ordinal));
     }
 

@@ -17,28 +17,8 @@ public sealed class SimulatedCurveTests
         Assert.Equal(Diversity(good, Steps), Diversity(Curve(1.9953, 0.45, 0.0525), Steps));
     }
 
-    [Fact]
-    public void Simulated_faults_hit_their_share_of_trials_and_the_same_ones_each_time()
-    {
-        var first = Enumerable.Range(0, 2000).Select(Fate).ToList();
-        Assert.Equal(first, Enumerable.Range(0, 2000).Select(Fate));
-        foreach (var kind in (string[])["dies", "stalls", "collapses"])
-        {
-            Assert.InRange(first.Count(fate => fate == kind), 2000 * 0.3 / 3 * 0.7, 2000 * 0.3 / 3 * 1.3);
-        }
-    }
-
-    private static string Fate(int trial)
-    {
-        var curve = new SimulatedCurve(Trial(1, 0.5, 0.1), $"trial {trial}", 0.3);
-        return Record.Exception(() => curve.CrashIfDue(Steps)) is InvalidOperationException ? "dies"
-            : curve.CountStallSteps(0, Steps) > 0 ? "stalls"
-            : curve.CheckpointMetrics(Steps)[MetricNames.SampleVariance] == 0 ? "collapses"
-            : "lives";
-    }
-
     private static SimulatedCurve Curve(double lambda, double tau, double radius) =>
-        new(Trial(lambda, tau, radius), "hash", 0);
+        new(Trial(lambda, tau, radius), "hash");
 
     private static TrialSpec Trial(double lambda, double tau, double radius) =>
         new()

@@ -13,7 +13,7 @@ namespace DivCo.Cluster.Trials;
 internal sealed class SimulatedCurve
 {
     /// <summary>
-    /// Score of the best settings (Best), metric value of an untrained or collapsed
+    /// Score of the best settings (Best), metric value of an untrained
     /// trial (Worst), and score of settings that lead to a collapse (Collapsed).
     /// </summary>
     private const double Best = 0.425739624,
@@ -23,54 +23,24 @@ internal sealed class SimulatedCurve
     private const double Noise = 0.01,
         Diversity = 0.3;
 
-    /// <summary>Length of a simulated stall, measured in steps.</summary>
-    private const int StallSteps = 100;
-
     private readonly TrialSpec _trial;
     private readonly string _hash;
     private readonly double _regret;
     private readonly double _speed;
-    private readonly Fault _fault;
-    private readonly int _faultAt;
 
-    /// <param name="trialHash">Seed of the random events, so that they differ between trials.</param>
-    /// <param name="faults">Fraction of trials that die, stall or collapse.</param>
-    public SimulatedCurve(TrialSpec trial, string trialHash, double faults)
+    /// <param name="trialHash">Seed of the noise, so that it differs between trials.</param>
+    public SimulatedCurve(TrialSpec trial, string trialHash)
     {
         (_trial, _hash) = (trial, trialHash);
         _regret = Best - Score(Positive(trial.LambdaContra), Positive(trial.Tau), Positive(trial.Radius));
         var draws = new Draws(trial.Seed, 0, trialHash);
         _speed = trial.Steps / 9.0 * Exact.Exp(0.4 * draws.Normal(0));
-        _fault = draws.Uniform(1) < faults ? (Fault)(1 + (int)(3 * draws.Uniform(2))) : Fault.None;
-        _faultAt = 1 + (int)(trial.Steps * draws.Uniform(3));
-    }
-
-    private enum Fault
-    {
-        None,
-        Dies,
-        Stalls,
-        Collapses,
-    }
-
-    /// <summary>Returns the length of the trial's stall between two steps, measured in steps. 0 if it doesn't stall there.</summary>
-    public int CountStallSteps(int after, int upTo) =>
-        _fault == Fault.Stalls && _faultAt > after && _faultAt <= upTo ? StallSteps : 0;
-
-    /// <summary>Simulates a crash, if the trial is meant to crash at this step or before it.</summary>
-    /// <exception cref="InvalidOperationException">The simulated crash. It happens again at every attempt.</exception>
-    public void CrashIfDue(int step)
-    {
-        if (_fault == Fault.Dies && step >= _faultAt)
-        {
-            throw new InvalidOperationException($"simulated crash at step {_faultAt} (--sim-faults)");
-        }
     }
 
     public IReadOnlyDictionary<string, double> Losses(int step) =>
         new Dictionary<string, double>
         {
-            [MetricNames.LossD] = Has(Fault.Collapses, step) ? 0 : 0.5 + Value(step),
+            [MetricNames.LossD] = 0.5 + Value(step),
             [MetricNames.LossG] = 1 + Value(step),
         };
 
@@ -93,7 +63,7 @@ internal sealed class SimulatedCurve
             figures[name] = loss;
         }
 
-        figures[MetricNames.SampleVariance] = Has(Fault.Collapses, step) ? 0 : Diversity;
+        figures[MetricNames.SampleVariance] = Diversity;
         return figures;
     }
 
@@ -101,10 +71,8 @@ internal sealed class SimulatedCurve
     private double Value(int step)
     {
         var noise = Noise * new Draws(_trial.Seed, step, _hash).Normal(0);
-        return (Has(Fault.Collapses, step) ? Worst : _regret + ((Worst - _regret) * Exact.Exp(-step / _speed))) + noise;
+        return _regret + ((Worst - _regret) * Exact.Exp(-step / _speed)) + noise;
     }
-
-    private bool Has(Fault fault, int step) => _fault == fault && step >= _faultAt;
 
     private static double Score(double lambda, double tau, double radius)
     {

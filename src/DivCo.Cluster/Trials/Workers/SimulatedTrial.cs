@@ -36,7 +36,7 @@ internal sealed class SimulatedTrial(
         time
     );
     private readonly OutputGate _output = new();
-    private readonly SimulatedCurve _curve = new(ticket.Trial, ticket.TrialHash, simulation.Faults);
+    private readonly SimulatedCurve _curve = new(ticket.Trial, ticket.TrialHash);
     private readonly int _updatesPerStep = Tasks.UpdatesPerStep(ticket.Trial);
     private int _step;
     private bool _isCheckpoint;
@@ -151,9 +151,8 @@ internal sealed class SimulatedTrial(
                 Math.Min(NextMultiple(_step, trial.ReportEvery), NextMultiple(_step, trial.Checkpoint.Every))
             );
             next = options.StopAfterStep is { } last && last > _step ? Math.Min(next, last) : next;
-            Wait(began, simulation.Step * (next - first + _curve.CountStallSteps(first, next)), stopRequested, abort);
+            Wait(began, simulation.Step * (next - first), stopRequested, abort);
             stopped = VoteToStop(others, stopRequested() || next >= options.StopAfterStep) && next < trial.Steps;
-            _curve.CrashIfDue(next);
             (_step, _isCheckpoint) = (next, false);
             if (isFirst && (stopped || next == trial.Steps || next % trial.ReportEvery == 0))
             {
