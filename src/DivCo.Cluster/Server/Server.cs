@@ -345,7 +345,7 @@ internal static class Server
     /// <summary>
     /// Returns the function that creates the trials of a device. Only this method distinguishes simulated devices from real ones.
     /// </summary>
-    private static Func<WorkerTicket, IDeviceTrial> CreateTrialFactory(
+    private static Func<WorkerTicket, WorkerTrial> CreateTrialFactory(
         IServiceProvider services,
         ComputeDevice? device,
         Simulation? simulation

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
+using DivCo.Collectives;
 using DivCo.Protocol.V1;
 using Microsoft.Extensions.Logging.Abstractions;
 using Device = DivCo.Cluster.Devices.Device;
@@ -18,7 +19,7 @@ public sealed class TrainingSessionTests
         var trial = new IdleTrial(_ticket);
         using var session = new TrainingSession(_device, _ => trial, NullLogger<TrainingSession>.Instance);
         Assert.Equal(0, session.Report(_ticket, null)!.Updates);
-        (trial.Updates, trial.Obstacle) = (7, new Obstacle("cannot write"));
+        trial.Block(updates: 7, "cannot write");
         var report = session.Report(_ticket, null)!;
         Assert.Equal((7L, new Obstacle("cannot write")), (report.Updates, report.Obstacle));
         Assert.False(report.IsNews(report with { Updates = 5 }));
@@ -73,37 +74,41 @@ public sealed class TrainingSessionTests
         Assert.True(trial.Saving.Task.IsCompleted);
     }
 
-    private sealed class IdleTrial(WorkerTicket ticket) : IDeviceTrial
+    private sealed class IdleTrial(WorkerTicket ticket)
+        : WorkerTrial(ticket, hub: null!, grains: null!, TimeProvider.System, NullLogger.Instance)
     {
-        public WorkerTicket Ticket => ticket;
+        private long _updates;
 
-        public Obstacle? Obstacle { get; set; }
-
-        public long Updates { get; set; }
+        public override long Updates => _updates;
 
         public TaskCompletionSource Saving { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         public Action Write { get; init; } = () => { };
 
-        public void Save()
+        public void Block(long updates, string obstacle)
+        {
+            _updates = updates;
+            Output.Close(this, obstacle);
+        }
+
+        public override void Save()
         {
             Saving.SetResult();
             Write();
         }
 
-        public void Notify() { }
+        public override void Notify() { }
 
-        public void Preload(CancellationToken cancel) { }
+        protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort) =>
+            throw new NotSupportedException();
 
-        public IDisposable ShareState(string deviceId, uint epoch) => new MemoryStream();
-
-        public DeviceExit Execute(
-            QuorumAction action,
-            Prepare assignment,
+        protected override (int Step, bool Stopped) Train(
+            Communicator communicator,
+            ReportSender reports,
             Func<bool> stopRequested,
             CancellationToken abort
         ) => throw new NotSupportedException();
 
-        public void Dispose() { }
+        protected override string ComputeSha256() => "";
     }
 }

@@ -45,21 +45,6 @@ internal sealed class ReportSender : IDisposable
         _pump = Task.WhenAll(Task.Run(SendLosses), Task.Run(SendCheckpoints));
     }
 
-    /// <summary>
-    /// Notifies a trial's grain that something changed. The grain then polls its workers immediately, not only at its next regular poll.
-    /// </summary>
-    public static void Notify(IGrainFactory grains, string trialId)
-    {
-        try
-        {
-            grains.GetGrain<ITrialReports>(trialId).Notify().Ignore();
-        }
-        catch (ObjectDisposedException)
-        {
-            // This server is shutting down. The trial's grain will poll its workers from another silo.
-        }
-    }
-
     /// <summary>Sends recent losses again, because the worker that had rank 0 before may have crashed before it sent all of them.</summary>
     public void Resend(IEnumerable<StepReport> recent)
     {

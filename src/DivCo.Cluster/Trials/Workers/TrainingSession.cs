@@ -24,7 +24,7 @@ internal sealed class TrainingSession : IDisposable
     private readonly Dictionary<string, uint> _promises = [];
     private readonly Thread _thread;
     private readonly Device _device;
-    private readonly Func<WorkerTicket, IDeviceTrial> _open;
+    private readonly Func<WorkerTicket, WorkerTrial> _open;
     private readonly ILogger<TrainingSession> _log;
     private CancellationTokenSource _abort = new();
     private QuorumParticipant _participant;
@@ -33,7 +33,7 @@ internal sealed class TrainingSession : IDisposable
     private CancellationTokenSource _preload = new();
 
     /// <summary>The trial that owns the device. Null if the device is free.</summary>
-    private IDeviceTrial? _trial;
+    private WorkerTrial? _trial;
 
     /// <summary>Timestamp of the last call from the trial that owns the device.</summary>
     private long _contactedAt;
@@ -60,7 +60,7 @@ internal sealed class TrainingSession : IDisposable
     /// </summary>
     private IDisposable? _sharedState;
 
-    public TrainingSession(Device device, Func<WorkerTicket, IDeviceTrial> open, ILogger<TrainingSession> log)
+    public TrainingSession(Device device, Func<WorkerTicket, WorkerTrial> open, ILogger<TrainingSession> log)
     {
         (_device, _open, _log) = (device, open, log);
         _participant = new QuorumParticipant(device.Id, device.Incarnation);
@@ -308,7 +308,7 @@ internal sealed class TrainingSession : IDisposable
     }
 
     /// <summary>Runs one action on the device's thread. Errors become part of the worker's report, so they never end the thread.</summary>
-    private void RunAction(QuorumAction action, IDeviceTrial trial, Prepare assignment, CancellationToken abort)
+    private void RunAction(QuorumAction action, WorkerTrial trial, Prepare assignment, CancellationToken abort)
     {
         using var span = Traces
             .Begin($"worker {ClusterTelemetry.ToSnakeCase(action)}", trial.Ticket.Trace)
@@ -369,7 +369,7 @@ internal sealed class TrainingSession : IDisposable
     /// </summary>
     private void NotifyWhenIdle()
     {
-        IDeviceTrial? waiting;
+        WorkerTrial? waiting;
         lock (_gate)
         {
             waiting = _participant.HasThread ? null : _trial;

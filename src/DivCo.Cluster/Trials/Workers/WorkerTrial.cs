@@ -1,0 +1,162 @@
+using DivCo.Cluster.Storage;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>
+/// One trial on one device, real or simulated. All its actions run on the device's thread. Disposing it frees the memory that it uses there.
+/// </summary>
+internal abstract class WorkerTrial(
+    WorkerTicket ticket,
+    ExchangeHub hub,
+    IGrainFactory grains,
+    TimeProvider time,
+    ILogger log
+) : IDisposable
+{
+    public WorkerTicket Ticket => ticket;
+
+    /// <summary>Why training is paused, for example because the disk is full. Null if it isn't paused.</summary>
+    public Obstacle? Obstacle => Output.Obstacle is { } text ? new Obstacle(text) : null;
+
+    /// <inheritdoc cref="QuorumReport.Warning"/>
+    public virtual string? Warning => null;
+
+    /// <summary>
+    /// Number of updates (optimizer steps of one network) that the device has finished. Other threads may read it while the device trains.
+    /// </summary>
+    public abstract long Updates { get; }
+
+    /// <inheritdoc cref="QuorumReport.Reading"/>
+    public virtual string? Reading => null;
+
+    protected OutputGate Output { get; } = new();
+
+    /// <summary>The last update in the worker's state when its last action ended. Null if the worker has no state.</summary>
+    protected QuorumCommit? Held { get; set; }
+
+    /// <summary>The command of the current or last action. Null before the first one.</summary>
+    protected Prepare? Assignment { get; private set; }
+
+    protected ITrialReports Grain => grains.GetGrain<ITrialReports>(ticket.TrialId);
+
+    protected ExchangeHub Hub => hub;
+
+    protected TimeProvider Time => time;
+
+    protected ILogger Log => log;
+
+    /// <summary>
+    /// Notifies the trial's grain that something changed. The grain then polls its workers immediately, not only at its next regular poll.
+    /// </summary>
+    public virtual void Notify()
+    {
+        try
+        {
+            Grain.Notify().Ignore();
+        }
+        catch (ObjectDisposedException)
+        {
+            // This server is shutting down. The trial's grain will poll its workers from another silo.
+        }
+    }
+
+    /// <summary>Loads the data set and creates the networks before the first action needs them.</summary>
+    public virtual void Preload(CancellationToken cancel) { }
+
+    /// <summary>
+    /// Lets other workers of the trial copy this worker's state, if they are new or behind. They may copy it until the caller disposes the result.
+    /// </summary>
+    public virtual IDisposable? ShareState(string deviceId, uint epoch) => null;
+
+    /// <summary>
+    /// Saves the worker's state in a checkpoint, unless the trial's folder has that state or a newer one. Needs no other server: the trial finds the
+    /// checkpoint when it continues. Errors are logged, and never thrown.
+    /// </summary>
+    public virtual void Save() { }
+
+    /// <summary>Runs an action and returns how it ended. Errors become part of the result, and are never thrown.</summary>
+    public DeviceExit Execute(
+        QuorumAction action,
+        Prepare assignment,
+        Func<bool> stopRequested,
+        CancellationToken abort
+    )
+    {
+        Assignment = assignment;
+        try
+        {
+            return action == QuorumAction.Train
+                ? JoinAndTrain(assignment, stopRequested, abort)
+                : TakeState(assignment.Source, assignment.Epoch, abort);
+        }
+        catch (OperationCanceledException) when (abort.IsCancellationRequested)
+        {
+            return new DeviceExit(QuorumExit.Halted, GetLastCommit(), "halted by the trial");
+        }
+        catch (PeerLostException e)
+        {
+            return new DeviceExit(QuorumExit.PeerLost, GetLastCommit(), e.Message, e.Member);
+        }
+        catch (Exception e)
+        {
+            var (exit, reason) = Classify(e);
+            Dispose();
+            return new DeviceExit(exit, null, reason);
+        }
+    }
+
+    public virtual void Dispose() => Held = null;
+
+    /// <summary>Copies, loads or creates the state from which a quorum starts, and sets <see cref="Held"/>.</summary>
+    protected abstract DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort);
+
+    /// <summary>Trains until the last step or a stop. Returns the last step that it trained, and whether it stopped.</summary>
+    protected abstract (int Step, bool Stopped) Train(
+        Communicator communicator,
+        ReportSender reports,
+        Func<bool> stopRequested,
+        CancellationToken abort
+    );
+
+    /// <summary>Returns the hash of the worker's state.</summary>
+    protected abstract string ComputeSha256();
+
+    /// <summary>Decides whether an action that failed may be tried again. The worker's state is discarded afterwards.</summary>
+    protected virtual (QuorumExit Exit, string Reason) Classify(Exception failure) =>
+        (QuorumExit.Failed, failure.Message);
+
+    private DeviceExit JoinAndTrain(Prepare assignment, Func<bool> stopRequested, CancellationToken abort)
+    {
+        Held = Held! with { Epoch = assignment.Source.Commit.Epoch };
+        var quorum = new Quorum(
+            ticket.TrialId,
+            assignment.Epoch,
+            [.. assignment.Members.Select(member => member.Id)],
+            [.. assignment.Members.Select(member => member.Exchange)]
+        );
+        using var communicator = hub.Join(quorum, assignment.Rank, ExchangeTimeouts.Default, abort);
+        using var reports = new ReportSender(Grain, ticket.TrialId, assignment.Epoch, Output, time, log);
+        var (step, stopped) = Train(communicator, reports, stopRequested, abort);
+        reports.Flush(abort);
+        return stopped
+            ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped as requested, after step {step}")
+            : new DeviceExit(QuorumExit.Completed, GetLastCommit(), $"finished {CountText.Format(step, "step")}");
+    }
+
+    /// <summary>Updates <see cref="Held"/> and returns it. Updates since the previous call belong to the current quorum epoch.</summary>
+    private QuorumCommit? GetLastCommit() =>
+        Held =
+            Held is { } before && before.Updates != Updates
+                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256())
+                : Held;
+}
+
+/// <summary>
+/// The result of an action. <paramref name="Held"/> is the last update in the
+/// worker's training state after the action. Null if the worker has no state.
+/// </summary>
+internal sealed record DeviceExit(QuorumExit Exit, QuorumCommit? Held, string Reason, string? LostPeer = null);
