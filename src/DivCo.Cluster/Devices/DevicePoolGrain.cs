@@ -79,17 +79,6 @@ internal sealed class DevicePoolGrain(
         );
     }
 
-    public Task<bool> Renew(string trialId, long token)
-    {
-        var valid = FindLease(trialId)?.IsHeldBy(token) ?? false;
-        if (valid)
-        {
-            _liveness.Renew(trialId);
-        }
-
-        return Task.FromResult(valid);
-    }
-
     public Task Release(string trialId, long token)
     {
         _liveness.Dequeue(trialId);
@@ -104,11 +93,12 @@ internal sealed class DevicePoolGrain(
 
     public async Task<LeaseExtension> Extend(string trialId, long token, int max, bool exclusive)
     {
-        if (!await Renew(trialId, token))
+        if (FindLease(trialId)?.IsHeldBy(token) != true)
         {
             return new LeaseExtension(null, [], false, "the lease is over");
         }
 
+        _liveness.Renew(trialId);
         var decision = LeaseGrowth.Decide(
             state.State,
             GetAnnouncedDevices(),

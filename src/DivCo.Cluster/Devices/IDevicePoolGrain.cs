@@ -25,9 +25,6 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <summary>Returns some devices of a lease to the pool.</summary>
     Task Shrink(string trialId, long token, IReadOnlyList<string> deviceIds);
 
-    /// <summary>Renews a lease. Returns false if the lease is no longer valid. The trial has then lost its devices.</summary>
-    Task<bool> Renew(string trialId, long token);
-
     Task Release(string trialId, long token);
 
     Task<IReadOnlyList<DeviceUse>> List();

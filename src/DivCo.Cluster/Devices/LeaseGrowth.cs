@@ -44,7 +44,7 @@ internal static class LeaseGrowth
 
         if (!lease.IsShort && ExclusiveLeases.FindTrialToMakeRoomFor(state, announced, waiting, lease) is { } suspect)
         {
-            return new LeaseExtension(lease, lost, false, "keeps its devices") { MakeRoomFor = suspect };
+            return Keep("keeps its devices") with { MakeRoomFor = suspect };
         }
 
         var free = DeviceLeases.FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, exclusive));
@@ -59,7 +59,7 @@ internal static class LeaseGrowth
             var needed = lease.Min - devices.Count;
             if (older is null && free.Count >= needed)
             {
-                return Grow(state, lease, lost, free, needed);
+                return Grow(needed);
             }
 
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
@@ -68,48 +68,47 @@ internal static class LeaseGrowth
             if (all.Count < lease.Min && sizes.Values.Any(size => size >= lease.Min))
             {
                 // Back in the queue, the trial can take the other class, or ask its user.
-                return new LeaseExtension(
-                    lease,
-                    lost,
-                    true,
-                    "gives up its devices, because too few of their hardware class are left"
-                );
+                return GiveUp("too few of their hardware class are left");
             }
 
-            return older is not null || cannotReachMin
-                ? new LeaseExtension(
-                    lease,
-                    lost,
-                    true,
-                    $"gives up its devices, because it needs {needed} more; {older?.TrialId ?? waiter!.TrialId} can use them now"
-                )
-                : new LeaseExtension(
-                    lease,
-                    lost,
-                    false,
-                    $"waiting for {needed} more {(needed == 1 ? "device" : "devices")}; {free.Count} of {all.Count} {CountText.Verb(free.Count, "is", "are")} free"
-                );
+            if (older is not null || cannotReachMin)
+            {
+                return GiveUp($"it needs {needed} more; {older?.TrialId ?? waiter!.TrialId} can use them now");
+            }
+
+            var supply = $"{free.Count} of {all.Count} {CountText.Verb(free.Count, "is", "are")} free";
+            return Keep($"waiting for {CountText.Format(needed, "more device")}; {supply}");
         }
 
         var offered = Math.Min(max - devices.Count, free.Count);
-        if (offered <= 0)
+        return (waiter, older) switch
         {
-            return new LeaseExtension(lease, lost, false, "keeps its devices");
-        }
+            _ when offered <= 0 => Keep("keeps its devices"),
+            ({ } other, _) => Keep($"keeps its devices; the free ones are for {other.TrialId}, which is waiting"),
+            (_, { } other) => Keep($"keeps its devices; the free ones are for {other.TrialId}, which has lost devices"),
+            _ => Grow(offered),
+        };
 
-        if (waiter is not null)
+        LeaseExtension Keep(string reason) => new(lease, lost, Yield: false, reason);
+
+        LeaseExtension GiveUp(string reason) =>
+            new(lease, lost, Yield: true, $"gives up its devices, because {reason}");
+
+        LeaseExtension Grow(int count)
         {
-            var reason = $"keeps its devices; the free ones are for {waiter.TrialId}, which is waiting";
-            return new LeaseExtension(lease, lost, false, reason);
+            var added = DeviceLeases.Choose(free, count);
+            var grown = lease with
+            {
+                Token = state.LastToken + 1,
+                Devices = [.. lease.Devices.Concat(added).OrderBy(device => device.Id, StringComparer.Ordinal)],
+            };
+            return new(
+                grown,
+                lost,
+                Yield: false,
+                $"also leased {string.Join(", ", added.Select(device => device.Id))}"
+            );
         }
-
-        if (older is not null)
-        {
-            var reason = $"keeps its devices; the free ones are for {older.TrialId}, which has lost devices";
-            return new LeaseExtension(lease, lost, false, reason);
-        }
-
-        return Grow(state, lease, lost, free, offered);
     }
 
     /// <summary>
@@ -128,27 +127,5 @@ internal static class LeaseGrowth
                 lease.IsShort && lease.Min <= size && lease.Devices[0].HardwareClass == hardwareClass
             )
             .MinBy(lease => lease.First);
-    }
-
-    private static LeaseExtension Grow(
-        DevicePoolState state,
-        Lease lease,
-        List<string> lost,
-        List<Device> free,
-        int count
-    )
-    {
-        var added = DeviceLeases.Choose(free, count);
-        var grown = lease with
-        {
-            Token = state.LastToken + 1,
-            Devices = [.. lease.Devices.Concat(added).OrderBy(device => device.Id, StringComparer.Ordinal)],
-        };
-        return new LeaseExtension(
-            grown,
-            lost,
-            false,
-            $"also leased {string.Join(", ", added.Select(device => device.Id))}"
-        );
     }
 }

@@ -16,17 +16,9 @@ internal sealed class LocalDevices : IDisposable
     public LocalDevices(ServerOptions options, Func<Device, ComputeDevice?, TrainingSession> openSession)
     {
         var incarnation = Guid.NewGuid().ToString("n");
-        var devices = options.Devices.ToDictionary(
-            slot => $"{options.Name}/{slot.Name}",
-            slot => options.Simulation is null ? PlaceOf(slot) : null
-        );
-        All =
-        [
-            .. options.Devices.Select(slot =>
-                Describe(options, slot, devices[$"{options.Name}/{slot.Name}"], incarnation)
-            ),
-        ];
-        _sessions = All.ToDictionary(device => device.Id, device => openSession(device, devices[device.Id]));
+        var places = options.Devices.Select(slot => options.Simulation is null ? PlaceOf(slot) : null).ToList();
+        All = [.. options.Devices.Zip(places, (slot, place) => Describe(options, slot, place, incarnation))];
+        _sessions = All.Zip(places, (device, place) => (device.Id, openSession(device, place))).ToDictionary();
     }
 
     public IReadOnlyList<Device> All { get; }

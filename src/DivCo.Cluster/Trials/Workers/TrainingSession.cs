@@ -39,7 +39,7 @@ internal sealed class TrainingSession : IDisposable
     private long _contactedAt;
 
     /// <summary>Completes when the device is free, and its last state is saved if that was necessary.</summary>
-    private TaskCompletionSource _free = CreateCompletedSource();
+    private TaskCompletionSource _free = new();
 
     /// <summary>
     /// True if the trial has lost the device, but the device's thread is still busy. The device is freed as soon as the thread has stopped.
@@ -64,6 +64,7 @@ internal sealed class TrainingSession : IDisposable
     {
         (_device, _open, _log) = (device, open, log);
         _participant = new QuorumParticipant(device.Id, device.Incarnation);
+        _free.SetResult();
         _thread = new Thread(RunDeviceThread) { Name = device.Id, IsBackground = true };
         _thread.Start();
     }
@@ -167,13 +168,6 @@ internal sealed class TrainingSession : IDisposable
                 _leaveDeadline
             );
         }
-    }
-
-    private static TaskCompletionSource CreateCompletedSource()
-    {
-        var source = new TaskCompletionSource();
-        source.SetResult();
-        return source;
     }
 
     /// <summary>

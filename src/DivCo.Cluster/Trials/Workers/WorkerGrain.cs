@@ -10,9 +10,7 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options) :
 {
     private TrainingSession Session => devices.GetSession(this.GetPrimaryKeyString());
 
-    public Task<QuorumReport?> Report(WorkerTicket ticket) => Task.FromResult(Session.Report(ticket, null));
-
-    public Task<QuorumReport?> Take(WorkerTicket ticket, QuorumCommand command) =>
+    public Task<QuorumReport?> Report(WorkerTicket ticket, QuorumCommand? command) =>
         Task.FromResult(Session.Report(ticket, command));
 
     public Task Dismiss(string trialId, bool save)
@@ -31,11 +29,8 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options) :
 /// </summary>
 public interface IWorkerGrain : IGrainWithStringKey
 {
-    /// <summary>Returns the worker's state. Null while the device still belongs to another trial.</summary>
-    Task<QuorumReport?> Report(WorkerTicket ticket);
-
-    /// <summary>Applies a command of the quorum protocol and returns the worker's state. Safe to repeat.</summary>
-    Task<QuorumReport?> Take(WorkerTicket ticket, QuorumCommand command);
+    /// <inheritdoc cref="TrainingSession.Report"/>
+    Task<QuorumReport?> Report(WorkerTicket ticket, QuorumCommand? command);
 
     /// <summary>Frees the device after its trial has ended.</summary>
     /// <param name="save">True to save the worker's state first, unless a checkpoint has it already.</param>

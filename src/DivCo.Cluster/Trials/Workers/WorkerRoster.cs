@@ -21,7 +21,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
         await Task.WhenAll(
             state
                 .Lease!.Devices.Where(device => silos.Contains(device.Silo))
-                .Select(device => Send(device, worker => worker.Report(ticket)))
+                .Select(device => Send(device, worker => worker.Report(ticket, command: null)))
         );
         return _reports;
     }
@@ -47,7 +47,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
                 {
                     foreach (var command in member)
                     {
-                        await Send(member.Key, worker => worker.Take(ticket, command));
+                        await Send(member.Key, worker => worker.Report(ticket, command));
                     }
                 })
         );
