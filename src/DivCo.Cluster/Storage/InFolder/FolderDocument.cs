@@ -8,7 +8,7 @@ internal sealed class FolderDocument<T>(IRecordStore store, RecordKey key)
 {
     private const int MaxAttempts = 1000;
 
-    public async Task<T> Read() => Parse(await store.Read(key));
+    public async Task<T> Read() => (await store.Read(key)).Parse(key, () => new T());
 
     /// <summary>
     /// Applies <paramref name="change"/> to the newest document and writes the result. Retries if another process has written in between. If
@@ -19,7 +19,7 @@ internal sealed class FolderDocument<T>(IRecordStore store, RecordKey key)
         for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
             var record = await store.Read(key);
-            var document = Parse(record);
+            var document = record.Parse(key, () => new T());
             if (!change(document))
             {
                 return false;
@@ -35,20 +35,5 @@ internal sealed class FolderDocument<T>(IRecordStore store, RecordKey key)
         throw new FolderStoreException(
             $"The record '{key}' was changed by other processes during each of {MaxAttempts} attempts to write it."
         );
-    }
-
-    private T Parse(FolderRecord record)
-    {
-        try
-        {
-            return record.Value is null ? new T() : JsonSerializer.Deserialize<T>(record.Value, StateJson.Options)!;
-        }
-        catch (JsonException reason)
-        {
-            throw new FolderStoreException(
-                $"This release cannot read the record '{key}', version {record.Version}: {reason.Message}",
-                reason
-            );
-        }
     }
 }

@@ -14,20 +14,7 @@ internal sealed class FolderGrainStorage(IRecordStore store, IActivatorProvider 
     {
         var key = KeyOf(stateName, grainId);
         var record = await store.Read(key);
-        try
-        {
-            grainState.State = record.Value is null
-                ? New<T>()
-                : JsonSerializer.Deserialize<T>(record.Value, StateJson.Options)!;
-        }
-        catch (JsonException reason)
-        {
-            throw new FolderStoreException(
-                $"This release cannot read the state '{stateName}' of grain {grainId} (record '{key}', version {record.Version}): {reason.Message}",
-                reason
-            );
-        }
-
+        grainState.State = record.Parse(key, New<T>);
         grainState.ETag = record.Version == 0 ? null : ETagOf(record.Version);
         grainState.RecordExists = record.Value is not null;
     }

@@ -1,5 +1,5 @@
-using System.Collections.Concurrent;
 using System.Globalization;
+using System.Text.Json;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Storage;
@@ -22,21 +22,11 @@ internal sealed class FolderStore : IRecordStore
     private const string VersionPrefix = "record.";
     private const string TemporarySuffix = ".temp";
 
-    /// <summary>Table folders whose directory entries this process has flushed to disk.</summary>
-    private readonly ConcurrentDictionary<string, Lazy<bool>> _tables = [];
-
     private readonly string _root;
     private readonly int _maxRecordBytes;
 
     public FolderStore(FolderOptions options)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            throw new PlatformNotSupportedException(
-                "The embedded storage needs Linux: it uses link(2), fsync on folders and file locks."
-            );
-        }
-
         if (string.IsNullOrWhiteSpace(options.Path))
         {
             throw new FolderStoreException("The path of the data folder is empty. Set it with --data.");
@@ -172,19 +162,9 @@ internal sealed class FolderStore : IRecordStore
         var folder = Path.Combine(_root, key.RelativePath);
         if (!Directory.Exists(folder))
         {
-            var table = Path.GetDirectoryName(folder)!;
             Directory.CreateDirectory(folder);
-            Libc.SyncFolder(table);
-            _ = _tables
-                .GetOrAdd(table, _ => new Lazy<bool>(
-                    () =>
-                    {
-                        Libc.SyncFolder(_root);
-                        return true;
-                    },
-                    LazyThreadSafetyMode.PublicationOnly
-                ))
-                .Value; // PublicationOnly: an fsync that failed is retried at the next call.
+            Libc.SyncFolder(Path.GetDirectoryName(folder)!);
+            Libc.SyncFolder(_root); // the table's folder may be new too
         }
 
         return folder;
@@ -242,4 +222,20 @@ internal sealed class FolderStoreException(string message, Exception? inner = nu
 internal readonly record struct FolderRecord(long Version, byte[]? Value)
 {
     public static readonly FolderRecord Absent = new(0, null);
+
+    /// <summary>Parses the value as JSON. Returns the result of <paramref name="create"/> if there is no value.</summary>
+    public T Parse<T>(RecordKey key, Func<T> create)
+    {
+        try
+        {
+            return Value is null ? create() : JsonSerializer.Deserialize<T>(Value, StateJson.Options)!;
+        }
+        catch (JsonException reason)
+        {
+            throw new FolderStoreException(
+                $"This release cannot read the record '{key}', version {Version}: {reason.Message}",
+                reason
+            );
+        }
+    }
 }

@@ -36,24 +36,11 @@ internal static class RecordFile
         byte[] bytes;
         try
         {
-            using var file = File.OpenHandle(
-                path,
-                FileMode.Open,
-                FileAccess.Read,
-                FileShare.ReadWrite | FileShare.Delete
-            );
-            var length = RandomAccess.GetLength(file);
-            if (length > maxValueBytes + MaxHeaderBytes)
-            {
-                throw Damaged(path, $"it has {length} bytes, but at most {maxValueBytes} are allowed");
-            }
-
-            bytes = new byte[length];
-            var read = 0;
-            for (int more; read < bytes.Length && (more = RandomAccess.Read(file, bytes.AsSpan(read), read)) > 0; )
-            {
-                read += more;
-            }
+            var length = new FileInfo(path).Length;
+            bytes =
+                length <= maxValueBytes + MaxHeaderBytes
+                    ? File.ReadAllBytes(path)
+                    : throw Damaged(path, $"it has {length} bytes, but at most {maxValueBytes} are allowed");
         }
         catch (Exception gone) when (gone is FileNotFoundException or DirectoryNotFoundException)
         {

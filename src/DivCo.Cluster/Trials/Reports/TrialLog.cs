@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using System.Threading.Channels;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Storage;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -54,15 +54,8 @@ internal sealed class TrialLog(string folder)
     {
         try
         {
-            var record = JsonSerializer.Deserialize<TrialLogRecord>(text)!;
-            return new LogLine
-            {
-                At = record.At.ToTimestamp(),
-                Server = server,
-                Level = record.Level,
-                Text = record.Text,
-                TraceId = record.TraceId ?? "",
-            };
+            var line = JsonSerializer.Deserialize<LogLine>(text, StateJson.Options);
+            return line?.At is null ? null : new LogLine(line) { Server = server };
         }
         catch (JsonException)
         {
@@ -83,10 +76,9 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
     private const int Backlog = 1000;
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
 
-    private readonly Channel<(TrialId Trial, TrialLogRecord Record)> _queue = Channel.CreateBounded<(
-        TrialId,
-        TrialLogRecord
-    )>(new BoundedChannelOptions(Backlog) { FullMode = BoundedChannelFullMode.DropOldest });
+    private readonly Channel<(TrialId Trial, LogLine Line)> _queue = Channel.CreateBounded<(TrialId, LogLine)>(
+        new BoundedChannelOptions(Backlog) { FullMode = BoundedChannelFullMode.DropOldest }
+    );
 
     private Task? _pump;
 
@@ -102,15 +94,19 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
     private void Write(TrialId trial, LogLevel level, string text)
     {
         LazyInitializer.EnsureInitialized(ref _pump, () => Task.Run(Pump));
-        var traceId = Activity.Current is { Recorded: true } span ? span.TraceId.ToHexString() : null;
-        _queue.Writer.TryWrite(
-            (trial, new TrialLogRecord(time.GetUtcNow(), ClusterTelemetry.ToSnakeCase(level), text, traceId))
-        );
+        var line = new LogLine
+        {
+            At = time.GetUtcNow().ToTimestamp(),
+            Level = ClusterTelemetry.ToSnakeCase(level),
+            Text = text,
+            TraceId = Activity.Current is { Recorded: true } span ? span.TraceId.ToHexString() : "",
+        };
+        _queue.Writer.TryWrite((trial, line));
     }
 
     private async Task Pump()
     {
-        await foreach (var (trial, record) in _queue.Reader.ReadAllAsync())
+        await foreach (var (trial, line) in _queue.Reader.ReadAllAsync())
         {
             try
             {
@@ -118,7 +114,7 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
                 Directory.CreateDirectory(folder);
                 await File.AppendAllTextAsync(
                     Path.Combine(folder, options.Name + Ending),
-                    JsonSerializer.Serialize(record) + "\n"
+                    JsonSerializer.Serialize(line, StateJson.Options) + "\n"
                 );
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -169,11 +165,3 @@ internal sealed class TrialLogWriter(ServerOptions options, TimeProvider time) :
         }
     }
 }
-
-internal sealed record TrialLogRecord(
-    [property: JsonPropertyName("at")] DateTimeOffset At,
-    [property: JsonPropertyName("level")] string Level,
-    [property: JsonPropertyName("text")] string Text,
-    [property: JsonPropertyName("trace_id"), JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-        string? TraceId
-);
