@@ -36,34 +36,6 @@ public static class Goals
         return front;
     }
 
-    /// <summary>
-    /// Returns the hypervolume of the trials. Each metric is an axis of a box, from its best to its worst value. The hypervolume is the share of the
-    /// box in which every point is beaten by at least one trial.
-    /// </summary>
-    /// <param name="scores">Scores of each trial. All must be finite.</param>
-    /// <param name="best">Best value of each metric.</param>
-    /// <param name="worst">Worst value of each metric.</param>
-    public static double Hypervolume(
-        IReadOnlyList<IReadOnlyList<double>> scores,
-        IReadOnlyList<double> best,
-        IReadOnlyList<double> worst
-    )
-    {
-        return Volume(
-            [
-                .. scores.Select(score =>
-                    score
-                        .Select(
-                            (value, k) =>
-                                worst[k] > best[k] ? Math.Clamp((value - best[k]) / (worst[k] - best[k]), 0, 1) : 0
-                        )
-                        .ToArray()
-                ),
-            ],
-            best.Count
-        );
-    }
-
     /// <summary>Draws random weights that add up to 1, with a uniform distribution. So each trial searches another part of the front.</summary>
     public static double[] Weights(Draws draws, int count)
     {
@@ -102,29 +74,6 @@ public static class Goals
                 return largest + (0.05 * sum);
             }),
         ];
-    }
-
-    /// <summary>Returns the volume that the points dominate in the unit cube. Adds up the volumes of slices along the last metric.</summary>
-    private static double Volume(List<double[]> points, int metrics)
-    {
-        if (points.Count == 0)
-        {
-            return 0;
-        }
-
-        if (metrics == 1)
-        {
-            return 1 - points.Min(point => point[0]);
-        }
-
-        var (sorted, volume) = (points.OrderBy(point => point[metrics - 1]).ToList(), 0.0);
-        for (var i = 0; i < sorted.Count; i++)
-        {
-            var thickness = (i + 1 < sorted.Count ? sorted[i + 1][metrics - 1] : 1) - sorted[i][metrics - 1];
-            volume += thickness <= 0 ? 0 : thickness * Volume(sorted[..(i + 1)], metrics - 1);
-        }
-
-        return volume;
     }
 
     private static int Compare(IReadOnlyList<double> a, IReadOnlyList<double> b)

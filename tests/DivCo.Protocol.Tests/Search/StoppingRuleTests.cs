@@ -95,34 +95,5 @@ public sealed class StoppingRuleTests
             [double.NaN, 0],
         ];
         Assert.Equal([0, 1, 2], Goals.Front(scores));
-
-        // The area covered by the boxes from (1, 4), (2, 2) and (4, 1) to (5, 5). Counting overlaps only once, that's 4 + 6 + 1 of 16.
-        Assert.Equal(
-            11 / 16.0,
-            Goals.Hypervolume(
-                [
-                    [1, 4],
-                    [2, 2],
-                    [4, 1],
-                ],
-                [1, 1],
-                [5, 5]
-            ),
-            12
-        );
-
-        // Three goals: two boxes of 1/8 that overlap in a box of 1/16.
-        Assert.Equal(
-            (2 / 8.0) - (1 / 16.0),
-            Goals.Hypervolume(
-                [
-                    [0.5, 0.5, 0.5],
-                    [0.75, 0.5, 0],
-                ],
-                [0, 0, 0],
-                [1, 1, 1]
-            ),
-            12
-        );
     }
 }

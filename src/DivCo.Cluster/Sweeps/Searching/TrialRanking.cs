@@ -47,12 +47,9 @@ internal sealed class TrialRanking
     }
 
     /// <summary>
-    /// Finds the Pareto front of several metrics: the trials that no other trial dominates, each with the reason
-    /// why it's on the front. Also returns the front's hypervolume, which measures how good the whole front is.
+    /// Finds the Pareto front of several metrics: the trials that no other trial dominates, each with the reason why it's on the front.
     /// </summary>
-    public static (IReadOnlyList<(TrialRecord Trial, string Reason)> Front, double Hypervolume) FindFront(
-        CoordinatorState state
-    )
+    public static IEnumerable<(TrialRecord Trial, string Reason)> FindFront(CoordinatorState state)
     {
         var metrics = TrialScores.MetricsOf(state.Spec!);
         var trials = GetComparableTrials(state);
@@ -62,15 +59,8 @@ internal sealed class TrialRanking
                 metrics.Select((metric, k) => TrialScores.ToScore(metric, ValuesOf(state, trial)!.Values[k])).ToArray()
             ),
         ];
-        var members = Goals.Front(scores);
-        var (best, worst) = (
-            metrics.Select((_, k) => scores.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray(),
-            metrics.Select((_, k) => scores.Select(score => score[k]).DefaultIfEmpty(0).Max()).ToArray()
-        );
-        return (
-            [.. members.Select(i => (trials[i], Why(i)))],
-            Goals.Hypervolume([.. members.Select(i => scores[i])], best, worst)
-        );
+        var best = metrics.Select((_, k) => scores.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray();
+        return Goals.Front(scores).Select(i => (trials[i], Why(i)));
 
         string Why(int i)
         {

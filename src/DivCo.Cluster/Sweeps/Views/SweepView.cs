@@ -57,26 +57,18 @@ internal static class SweepView
             status.BestValue = CheckpointLedger.GetMetricValue(best, state.Spec!)!.Value;
         }
 
-        if (state.Spec!.Metrics.Count > 0)
+        foreach (var (trial, reason) in state.Spec!.Metrics.Count > 0 ? TrialRanking.FindFront(state) : [])
         {
-            var (front, hypervolume) = TrialRanking.FindFront(state);
-            status.Hypervolume = hypervolume;
-            status.Front.AddRange(
-                front.Select(member => new FrontMember
+            var values = state
+                .Spec.Metrics.Select(metric => metric.Name)
+                .Zip(TrialRanking.ValuesOf(state, trial)!.Values);
+            status.Front.Add(
+                new FrontMember
                 {
-                    TrialId = new TrialId(id, member.Trial.Index).ToString(),
-                    Values =
-                    {
-                        TrialScores
-                            .MetricsOf(state.Spec)
-                            .Select(
-                                (metric, k) =>
-                                    (metric.Name, Value: TrialRanking.ValuesOf(state, member.Trial)!.Values[k])
-                            )
-                            .ToDictionary(entry => entry.Name, entry => entry.Value),
-                    },
-                    Reason = member.Reason,
-                })
+                    TrialId = new TrialId(id, trial.Index).ToString(),
+                    Values = { values.ToDictionary() },
+                    Reason = reason,
+                }
             );
         }
 
