@@ -32,7 +32,7 @@ internal static class CheckpointLedger
         var last = taken.TakeLast(trial.Checkpoint.KeepLast);
         var best = taken
             .Where(entry => entry.HasMetrics && GetMetricValue(entry, spec) is not null)
-            .OrderByDescending(entry => Rank(GetMetricValue(entry, spec)!.Value, spec))
+            .OrderBy(entry => TrialScores.ToScore(spec.Metric, GetMetricValue(entry, spec)!.Value))
             .Take(trial.Checkpoint.KeepBest);
         var kept = last.Concat(best)
             .Concat(taken.Where(entry => entry.AwaitsMetrics(trial)))
@@ -47,19 +47,11 @@ internal static class CheckpointLedger
     /// <summary>
     /// Returns the trial's latest value of the sweep's metric. Null if the trial has no value yet, or if the value is NaN or infinite.
     /// </summary>
-    public static double? GetMetricValue(TrialRecord trial, SweepSpec spec)
-    {
-        if (trial.Values.Count > 0)
-        {
-            var value = trial.Values[^1].Values[0];
-            return double.IsFinite(value) ? value : null;
-        }
-
-        return trial.Checkpoints.Count == 0 ? null : GetMetricValue(trial.Checkpoints[^1], spec);
-    }
+    public static double? GetMetricValue(TrialRecord trial, SweepSpec spec) =>
+        TrialScores.GetLatestValues(trial, [spec.Metric])?.Values[0] is { } value && double.IsFinite(value)
+            ? value
+            : null;
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
         entry.Metrics.TryGetValue(spec.Metric.Name, out var value) && double.IsFinite(value) ? value : null;
-
-    private static double Rank(double value, SweepSpec spec) => spec.Metric.Goal == "minimize" ? -value : value;
 }

@@ -119,6 +119,9 @@ public sealed record TrialRecord
     internal bool HasDiverged =>
         Phase == TrialPhase.Failed && CollapseMetrics.FindNotFinite(Report.Metrics) is not null;
 
+    /// <summary>True if the trial has failed or collapsed, so that its values don't count.</summary>
+    internal bool IsLost => Phase == TrialPhase.Failed || Collapse.Found is not null;
+
     /// <summary>The checkpoints that are kept, oldest first.</summary>
     public IReadOnlyList<CheckpointEntry> Checkpoints { get; init; } = [];
 

@@ -156,7 +156,7 @@ internal static class SweepControl
         }
 
         // If a user resumes a single trial, the stopping rule never halts it again.
-        var named = SweepPlan.Queue(state.Trials[one], "resumed") with { LastCheckedStep = TrialRecord.NeverCheck };
+        var named = Queue(state.Trials[one], "resumed") with { LastCheckedStep = TrialRecord.NeverCheck };
         return Run(state, "resumed").With([named]) with { StopReason = state.StopReason };
 
         TrialRecord AfterResume(TrialRecord trial) =>
@@ -166,7 +166,7 @@ internal static class SweepControl
                 { Halt: TrialHalt.Pause } => trial with { Phase = TrialPhase.Paused }, // the stopping rule decides when it continues
                 { Halt: TrialHalt.Stop } => trial,
                 { Halt: TrialHalt.Time } when TimeLimits.IsOver(state, trial) => trial,
-                _ => SweepPlan.Queue(trial, "resumed"),
+                _ => Queue(trial, "resumed"),
             };
     }
 
@@ -180,13 +180,27 @@ internal static class SweepControl
             trial.Halt switch
             {
                 TrialHalt.Pause => trial with { Phase = TrialPhase.Paused },
-                TrialHalt.Time when !TimeLimits.IsOver(state, trial) => SweepPlan.Queue(
+                TrialHalt.Time when !TimeLimits.IsOver(state, trial) => Queue(
                     trial,
                     "resumed, because its time limit was raised"
                 ),
                 _ => trial,
             };
     }
+
+    /// <summary>Queues the trial for another run, which starts from its last checkpoint. A deleted trial stays as it is.</summary>
+    public static TrialRecord Queue(TrialRecord trial, string reason) =>
+        trial.IsDeleted
+            ? trial
+            : trial with
+            {
+                Run = trial.Run + 1,
+                Stop = false,
+                Halt = TrialHalt.None,
+                Phase = TrialPhase.Queued,
+                Reason = reason,
+                Report = trial.Report with { Conflict = TrialConflict.None },
+            };
 
     /// <summary>Takes note of trials that a user has deleted. Unfinished ones count as stopped early, so that the sweep can succeed without them.</summary>
     public static CoordinatorState MarkDeleted(CoordinatorState state, IEnumerable<int> trials)

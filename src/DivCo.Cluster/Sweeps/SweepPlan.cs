@@ -268,20 +268,6 @@ internal static class SweepPlan
         where trial.Index >= before.Trials.Count || IsDecision(before.Trials[trial.Index], trial)
         select trial.Index;
 
-    /// <summary>Queues the trial for another run, which starts from its last checkpoint. A deleted trial stays as it is.</summary>
-    public static TrialRecord Queue(TrialRecord trial, string reason) =>
-        trial.IsDeleted
-            ? trial
-            : trial with
-            {
-                Run = trial.Run + 1,
-                Stop = false,
-                Halt = TrialHalt.None,
-                Phase = TrialPhase.Queued,
-                Reason = reason,
-                Report = trial.Report with { Conflict = TrialConflict.None },
-            };
-
     /// <summary>
     /// Returns the trial's complete spec. It combines the settings that all trials share with the
     /// parameters that the search chose.

@@ -29,7 +29,7 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
     public static TrialList From(IReadOnlyList<TrialRecord> trials) =>
         trials as TrialList ?? new([.. trials.Chunk(Size).Select(chunk => new Chunk(chunk))]);
 
-    public int CountOf(TrialPhase phase) => _chunks.Sum(chunk => chunk.Phases[(int)phase]);
+    public int CountOf(TrialPhase phase) => _chunks.Sum(chunk => chunk.Phases.GetValueOrDefault(phase));
 
     /// <summary>Returns a list in which these trials replace those with the same indices. New trials are added at the end.</summary>
     public TrialList With(IEnumerable<TrialRecord> changed)
@@ -37,26 +37,15 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
         List<Chunk> chunks = [.. _chunks];
         foreach (var group in changed.OrderBy(trial => trial.Index).GroupBy(trial => trial.Index / Size))
         {
-            List<TrialRecord> trials = group.Key < chunks.Count ? [.. chunks[group.Key].Trials] : [];
-            foreach (var trial in group)
-            {
-                if (trial.Index % Size < trials.Count)
-                {
-                    trials[trial.Index % Size] = trial;
-                }
-                else
-                {
-                    trials.Add(trial);
-                }
-            }
-
+            var old = group.Key < chunks.Count ? chunks[group.Key].Trials : [];
+            var chunk = new Chunk([.. group.UnionBy(old, trial => trial.Index).OrderBy(trial => trial.Index)]);
             if (group.Key < chunks.Count)
             {
-                chunks[group.Key] = new Chunk([.. trials]);
+                chunks[group.Key] = chunk;
             }
             else
             {
-                chunks.Add(new Chunk([.. trials]));
+                chunks.Add(chunk);
             }
         }
 
@@ -75,27 +64,14 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
 
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
-    private sealed class Chunk
+    private sealed class Chunk(TrialRecord[] trials)
     {
-        public Chunk(TrialRecord[] trials)
-        {
-            (Trials, Live, Own) = (
-                trials,
-                [.. trials.Where(trial => trial.Phase.IsLive())],
-                trials.Count(trial => trial.IsAddedByUser)
-            );
-            foreach (var trial in trials)
-            {
-                Phases[(int)trial.Phase]++;
-            }
-        }
+        public TrialRecord[] Trials { get; } = trials;
 
-        public TrialRecord[] Trials { get; }
+        public IReadOnlyList<TrialRecord> Live { get; } = [.. trials.Where(trial => trial.Phase.IsLive())];
 
-        public IReadOnlyList<TrialRecord> Live { get; }
+        public int Own { get; } = trials.Count(trial => trial.IsAddedByUser);
 
-        public int Own { get; }
-
-        public int[] Phases { get; } = new int[Enum.GetValues<TrialPhase>().Length];
+        public Dictionary<TrialPhase, int> Phases { get; } = trials.CountBy(trial => trial.Phase).ToDictionary();
     }
 }

@@ -18,7 +18,7 @@ internal static class Confirmation
             ? state
             : state.With(
                 from trial in state.Trials.Where(IsRunAgain)
-                let queued = SweepPlan.Queue(trial, $"retried after a failure: {trial.Reason}")
+                let queued = SweepControl.Queue(trial, $"retried after a failure: {trial.Reason}")
                 select queued with
                 {
                     Retries = trial.Retries + 1,

@@ -1,5 +1,4 @@
 using System.Globalization;
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 
@@ -93,8 +92,7 @@ internal sealed class TrialRanking
     /// <summary>Returns the trial's latest values. Null if the trial failed, collapsed or has no finite values.</summary>
     public static StepValues? ValuesOf(CoordinatorState state, TrialRecord trial)
     {
-        var isLost = trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null;
-        var last = isLost ? null : TrialScores.GetLatestValues(trial, TrialScores.MetricsOf(state.Spec!));
+        var last = trial.IsLost ? null : TrialScores.GetLatestValues(trial, TrialScores.MetricsOf(state.Spec!));
         return last?.Values.All(double.IsFinite) == true ? last : null;
     }
 

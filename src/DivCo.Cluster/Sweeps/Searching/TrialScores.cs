@@ -52,25 +52,34 @@ internal static class TrialScores
     public static IReadOnlyList<StepValues?> FinalValues(CoordinatorState state)
     {
         var metrics = MetricsOf(state.Spec!);
-        var last = state
-            .Trials.Select(trial =>
-                trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null
-                    ? null
-                    : GetLatestValues(trial, metrics)
+        var last = state.Trials.Select(trial => trial.IsLost ? null : GetLatestValues(trial, metrics)).ToList();
+        var whole = state
+            .Trials.Where(
+                (trial, i) => last[i]?.Step >= SweepPlan.GetLastStep(state.Spec!, trial) && trial.Values.Count > 1
             )
             .ToList();
-        var gains = ComputeMedianGains(state, last, metrics.Count);
+        Dictionary<int, double[]> gains = [];
         return [.. state.Trials.Select((trial, i) => last[i] is { } values ? Expected(trial, values) : null)];
 
         StepValues Expected(TrialRecord trial, StepValues values)
         {
             var steps = SweepPlan.GetLastStep(state.Spec!, trial);
-            return values.Step >= steps || !gains.TryGetValue(values.Step, out var gain)
-                ? values
-                : new StepValues(
-                    steps,
-                    [.. values.Values.Select((value, k) => ToScore(metrics[k], ToScore(metrics[k], value) + gain[k]))]
-                );
+            if (values.Step >= steps || whole.Count == 0)
+            {
+                return values;
+            }
+
+            if (!gains.TryGetValue(values.Step, out var gain))
+            {
+                gains[values.Step] = gain = [
+                    .. metrics.Select((metric, k) => ComputeMedianGain(whole, values.Step, metric, k)),
+                ];
+            }
+
+            return new(
+                steps,
+                [.. values.Values.Select((value, k) => ToScore(metrics[k], ToScore(metrics[k], value) + gain[k]))]
+            );
         }
     }
 
@@ -105,7 +114,7 @@ internal static class TrialScores
                 competes ? ComputeScores(trial, scoreOf) : []
             )
             {
-                IsLost = competes && (trial.Phase == TrialPhase.Failed || trial.Collapse.Found is not null),
+                IsLost = competes && trial.IsLost,
                 IsEnded = trial.Phase.HasEnded() || (trial.Stop && trial.Halt != TrialHalt.Pause),
                 IsPaused = trial.Phase == TrialPhase.Paused,
                 IsManual = trial.IsAddedByUser || trial.LastCheckedStep == TrialRecord.NeverCheck,
@@ -167,54 +176,21 @@ internal static class TrialScores
     }
 
     /// <summary>
-    /// For each step at which trials were halted, returns the median change of each metric from this step to the end. Adding
-    /// this change to a halted trial's values predicts its final values, so that it can be compared with complete trials.
+    /// Returns the median change of a metric's score in complete trials, from a step to their end. Adding this
+    /// change to a halted trial's values predicts its final values, so that it can be compared with complete trials.
     /// </summary>
-    private static Dictionary<int, double[]> ComputeMedianGains(
-        CoordinatorState state,
-        List<StepValues?> ends,
-        int metrics
-    )
+    /// <param name="k">Position of the metric in the trials' values.</param>
+    private static double ComputeMedianGain(List<TrialRecord> whole, int step, Metric metric, int k)
     {
-        var whole = state
-            .Trials.Where(
-                (trial, i) =>
-                    ends[i] is { } end
-                    && end.Step >= SweepPlan.GetLastStep(state.Spec!, trial)
-                    && trial.Values.Count > 1
-            )
-            .ToList();
-        var halted = state
-            .Trials.Zip(ends)
-            .Where(pair => pair.Second is { } end && end.Step < SweepPlan.GetLastStep(state.Spec!, pair.First))
-            .Select(pair => pair.Second!.Step)
-            .Distinct();
-        return whole.Count == 0
-            ? []
-            : halted.ToDictionary(
-                step => step,
-                step =>
-                    Enumerable
-                        .Range(0, metrics)
-                        .Select(k =>
-                        {
-                            var gains = whole
-                                .Select(trial =>
-                                    ToScore(MetricsOf(state.Spec!)[k], trial.Values[^1].Values[k])
-                                    - ToScore(
-                                        MetricsOf(state.Spec!)[k],
-                                        (
-                                            trial.Values.FirstOrDefault(value => value.Step >= step) ?? trial.Values[^1]
-                                        ).Values[k]
-                                    )
-                                )
-                                .Where(double.IsFinite)
-                                .Order()
-                                .ToList();
-                            return gains.Count == 0 ? 0 : gains[gains.Count / 2];
-                        })
-                        .ToArray()
-            );
+        var gains = (
+            from trial in whole
+            let start = trial.Values.FirstOrDefault(value => value.Step >= step) ?? trial.Values[^1]
+            let gain = ToScore(metric, trial.Values[^1].Values[k]) - ToScore(metric, start.Values[k])
+            where double.IsFinite(gain)
+            orderby gain
+            select gain
+        ).ToList();
+        return gains.Count == 0 ? 0 : gains[gains.Count / 2];
     }
 
     /// <summary>

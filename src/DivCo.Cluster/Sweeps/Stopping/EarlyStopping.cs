@@ -90,7 +90,7 @@ internal static class EarlyStopping
 
     private static CoordinatorState Resume(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)
     {
-        var resumed = SweepPlan.Queue(trial, $"resumed: {verdict.Reason}") with
+        var resumed = SweepControl.Queue(trial, $"resumed: {verdict.Reason}") with
         {
             StoppingReason = verdict.Reason,
             Rung = verdict.Rung ?? trial.Rung,
