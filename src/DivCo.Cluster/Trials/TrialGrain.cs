@@ -132,13 +132,14 @@ internal sealed class TrialGrain(
             },
             log
         );
+
         // Notify the sweep of every checkpoint except the last. After its last
         // checkpoint, the trial ends immediately, and that notifies the sweep anyway.
-        (
-            checkpoint.Step < State.Order!.Trial.Steps
-                ? GrainFactory.GetGrain<ISweepReports>(_id.Sweep).Notify(_id.Index)
-                : Task.CompletedTask
-        ).Ignore();
+        if (checkpoint.Step < State.Order!.Trial.Steps)
+        {
+            NotifySweep();
+        }
+
         return obstacle;
     }
 
@@ -215,7 +216,7 @@ internal sealed class TrialGrain(
 
         if (State.Phase != before || needsSweepDecision)
         {
-            GrainFactory.GetGrain<ISweepReports>(_id.Sweep).Notify(_id.Index).Ignore();
+            NotifySweep();
         }
     }
 
@@ -243,11 +244,7 @@ internal sealed class TrialGrain(
 
         var canTrain =
             !decision.IsWaiting && !State.Order!.Stop && TrialStatus.FindObstacle(decision, _writeObstacle) is null;
-        var updates = quorum
-            .GetPresentDevices()
-            .Select(device => quorum.FindReport(device)?.Report.Updates ?? 0)
-            .DefaultIfEmpty()
-            .Max();
+        var updates = quorum.GetPresentDevices().Max(device => quorum.FindReport(device)?.Report.Updates) ?? 0;
         if (_meter.RecordProgress(updates, canTrain, view.Now) is { } reason)
         {
             log.LogWarning("{Trial} {Reason}", _id, reason);
@@ -307,12 +304,8 @@ internal sealed class TrialGrain(
         {
             // If the trial's record was lost, its sweep may still know the times.
             // Otherwise, existing reports show that the trial has trained before.
-            _times = first.Times is { } known
-                ? known with
-                {
-                    Until = time.GetUtcNow(),
-                }
-                : TrialTimes.Begin(time.GetUtcNow(), hasTrained: _metrics.Step > 0);
+            var now = time.GetUtcNow();
+            _times = (first.Times ?? TrialTimes.Begin(now, hasTrained: _metrics.Step > 0)) with { Until = now };
         }
 
         next = next with { Remark = next.Remark ?? before.Remark ?? _reuseSearch?.Remark };
@@ -392,6 +385,8 @@ internal sealed class TrialGrain(
             _metrics.BumpRevision();
         }
     }
+
+    private void NotifySweep() => GrainFactory.GetGrain<ISweepReports>(_id.Sweep).Notify(_id.Index).Ignore();
 
     private void StartTimer() =>
         _timer ??= this.RegisterGrainTimer(

@@ -7,7 +7,6 @@ using DivCo.Protocol;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 using DivCo.Training.Steps;
@@ -28,7 +27,7 @@ internal sealed class DeviceTrial(
     ILogger<DeviceTrial> log
 ) : WorkerTrial(ticket, hub, grains, time, log)
 {
-    private readonly string _sweepFolder = options.GetSweepFolder(TrialId.Parse(ticket.TrialId).Sweep);
+    private readonly WorkerImages _images = new(ticket, options, log);
     private readonly TrialFolders _folders = options.GetTrialFolders(TrialId.Parse(ticket.TrialId));
     private readonly CheckpointFolder _checkpoints = new(
         options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Checkpoints,
@@ -38,9 +37,6 @@ internal sealed class DeviceTrial(
     private bool _hasGraphs;
     private volatile string? _graphFailure;
     private TrainingReplica? _replica;
-    private TrialEvaluation? _evaluation;
-    private string? _notEvaluated;
-    private volatile string? _reading = "";
 
     public override string? Warning =>
         (_graphFailure, _replica?.Dataset.Warning) switch
@@ -52,9 +48,7 @@ internal sealed class DeviceTrial(
 
     public override long Updates => _replica?.Updates ?? 0;
 
-    public override string? Reading => _reading;
-
-    private DatasetRecord Data => new(_sweepFolder, options.DataRoot);
+    public override string? Reading => _images.Reading;
 
     /// <summary>
     /// Loads the data set and creates the networks early, while the trial's other workers may
@@ -227,8 +221,8 @@ internal sealed class DeviceTrial(
             SamplesFolder = _folders.Samples,
             TrialHash = Ticket.TrialHash,
             Trial = TrialFile.Write(Ticket.Trial),
-            Evaluation = _evaluation,
-            NotEvaluated = _notEvaluated,
+            Evaluation = _images.Evaluation,
+            NotEvaluated = _images.NotEvaluated,
             Report = _ => { },
             CheckpointWritten = _ => { },
             CheckpointUnreadable = e =>
@@ -325,10 +319,10 @@ internal sealed class DeviceTrial(
 
     private void StartFromSource(TrainingReplica replica)
     {
-        var origin = Ticket.Trial.Origin;
+        var (sweep, origin) = (options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep), Ticket.Trial.Origin);
         try
         {
-            var folder = Path.Combine(new SweepFolder(_sweepFolder).Sources, origin);
+            var folder = Path.Combine(new SweepFolder(sweep).Sources, origin);
             var taken = replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
             Log.LogInformation("{Trial} {Taken}", Ticket.TrialId, taken);
             Grain.ReportStart(taken).Ignore();
@@ -347,65 +341,14 @@ internal sealed class DeviceTrial(
         {
             var config = TrainingConfig.Parse(Ticket.Trial, options.NetworkFile);
             CheckMemory(config, workers: 1);
-            var dataset = OpenImages(config, cancel);
-            if (dataset.Warning is { } warning)
-            {
-                Log.LogWarning("{Trial} gets its images slowly: {Warning}", Ticket.TrialId, warning);
-            }
-
-            if (dataset.Skipped is { Count: > 0 } skipped)
-            {
-                Log.LogWarning(
-                    "{Trial}: skipping {Count} unusable images: {Files}",
-                    Ticket.TrialId,
-                    skipped.Count,
-                    string.Join(", ", skipped)
-                );
-            }
-
-            _replica = new TrainingReplica(config, dataset, device);
+            _replica = new TrainingReplica(config, _images.Open(config, cancel), device);
         }
 
         return _replica;
-    }
-
-    /// <summary>Opens the training images and the test images, and returns the training images.</summary>
-    private Dataset OpenImages(TrainingConfig config, CancellationToken cancel)
-    {
-        try
-        {
-            using var progress = new ReadingScope(text => _reading = text, TimeSpan.FromSeconds(2), cancel);
-            var dataset = Data.Open(config, Split.Train);
-            ReadEvaluation(config);
-            return dataset;
-        }
-        finally
-        {
-            _reading = null;
-        }
     }
 
     private void CheckMemory(TrainingConfig config, int workers) =>
         TrialMemory
             .Estimate(config)
             .ThrowIfAbove(options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
-
-    /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
-    private void ReadEvaluation(TrainingConfig config)
-    {
-        try
-        {
-            _evaluation = TrialEvaluation.Parse(
-                Ticket.Trial,
-                () => Data.Open(config, Split.Test),
-                options.FeatureNets,
-                options.NetworkFile
-            );
-        }
-        catch (DatasetException e) when (e.IsWithoutTestImages)
-        {
-            _notEvaluated = e.Message;
-            Log.LogWarning("{Trial}: training without evaluation: {Reason}", Ticket.TrialId, e.Message);
-        }
-    }
 }

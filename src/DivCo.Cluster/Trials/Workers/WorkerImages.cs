@@ -1,0 +1,75 @@
+using DivCo.Cluster.Options;
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>Reader of the training and test images of one worker's trial.</summary>
+internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, ILogger log)
+{
+    private readonly DatasetRecord _data = new(
+        options.GetSweepFolder(TrialId.Parse(ticket.TrialId).Sweep),
+        options.DataRoot
+    );
+
+    /// <inheritdoc cref="QuorumReport.Reading"/>
+    public string? Reading { get; private set; } = "";
+
+    /// <summary>Null if the trial isn't evaluated.</summary>
+    public TrialEvaluation? Evaluation { get; private set; }
+
+    /// <summary>Why the trial isn't evaluated, although its settings ask for that. Otherwise null.</summary>
+    public string? NotEvaluated { get; private set; }
+
+    /// <summary>Opens the training images and the test images, and returns the training images.</summary>
+    public Dataset Open(TrainingConfig config, CancellationToken cancel)
+    {
+        try
+        {
+            using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
+            var dataset = _data.Open(config, Split.Train);
+            ReadEvaluation(config);
+            if (dataset.Warning is { } warning)
+            {
+                log.LogWarning("{Trial} gets its images slowly: {Warning}", ticket.TrialId, warning);
+            }
+
+            if (dataset.Skipped is { Count: > 0 } skipped)
+            {
+                log.LogWarning(
+                    "{Trial}: skipping {Count} unusable images: {Files}",
+                    ticket.TrialId,
+                    skipped.Count,
+                    string.Join(", ", skipped)
+                );
+            }
+
+            return dataset;
+        }
+        finally
+        {
+            Reading = null;
+        }
+    }
+
+    /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
+    private void ReadEvaluation(TrainingConfig config)
+    {
+        try
+        {
+            Evaluation = TrialEvaluation.Parse(
+                ticket.Trial,
+                () => _data.Open(config, Split.Test),
+                options.FeatureNets,
+                options.NetworkFile
+            );
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            NotEvaluated = e.Message;
+            log.LogWarning("{Trial}: training without evaluation: {Reason}", ticket.TrialId, e.Message);
+        }
+    }
+}
