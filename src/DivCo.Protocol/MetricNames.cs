@@ -8,6 +8,9 @@ public static class MetricNames
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
     public const int Version = 2;
 
+    /// <summary>Start of the name of every loss, and of no other metric.</summary>
+    public const string LossPrefix = "loss_";
+
     /// <summary>Discriminator loss of the step.</summary>
     public const string LossD = "loss_d";
 
@@ -22,6 +25,9 @@ public static class MetricNames
 
     /// <summary>The R1 penalty, without its weight.</summary>
     public const string LossR1 = "loss_r1";
+
+    /// <summary>The gradient penalty of WGAN-GP, without its weight.</summary>
+    public const string LossGp = "loss_gp";
 
     /// <summary>Mean absolute distance between images and their targets, without its weight lambda_l1. Only for task paired.</summary>
     public const string LossL1 = "loss_l1";

@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Globalization;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
@@ -12,10 +13,31 @@ public static class ParameterPath
     /// <summary>2^53. Drawn values are doubles, which represent every integer up to this one exactly.</summary>
     public const double MaxExactInteger = 9007199254740992;
 
-    private static readonly MessagePaths _paths = new(TrialSpec.Descriptor);
+    /// <summary>Stands for a name that the user chooses, as in <c>losses.NAME.weight</c>.</summary>
+    public const string AnyName = "NAME";
 
-    /// <summary>All paths that lead to a single value, in ordinal order.</summary>
+    /// <summary>The most names in a group such as <c>losses</c>.</summary>
+    public const int MaxNames = 8;
+
+    private static readonly MessagePaths _paths = new(TrialSpec.Descriptor);
+    private static readonly ILookup<bool, string> _byNaming = All.ToLookup(path => NameIn(path) is not null);
+
+    /// <summary>All paths that lead to a single value, in ordinal order. Some have <see cref="AnyName"/>.</summary>
     public static IReadOnlyCollection<string> All => _paths.All;
+
+    /// <summary>Returns <see cref="All"/> with the names that these trials have, in ordinal order.</summary>
+    public static IEnumerable<string> In(params TrialSpec?[] trials) => In(trials, []);
+
+    /// <summary>Returns <see cref="All"/> with the names in the sweep's trial and in its parameters, in ordinal order.</summary>
+    public static IEnumerable<string> In(SweepSpec spec) => In([spec.Trial], spec.Parameters.Keys);
+
+    /// <summary>Returns the user's name in a path, such as vgg in <c>losses.vgg.weight</c>. Null if the path has none.</summary>
+    public static string? NameIn(string path) =>
+        path.Split('.') is [_, .. { Length: > 0 } name, _] ? string.Join('.', name) : null;
+
+    /// <summary>Returns a path as it is in <see cref="All"/>: with <see cref="AnyName"/> instead of the user's name.</summary>
+    public static string Declared(string path) =>
+        path.Split('.') is [var group, _, .., var field] ? $"{group}.{AnyName}.{field}" : path;
 
     /// <summary>Returns the field at the end of a path. Null if there is none, or if the path leads to a group of fields.</summary>
     public static FieldDescriptor? Find(string path) => _paths.Find(path);
@@ -92,11 +114,35 @@ public static class ParameterPath
         }
     }
 
+    private static IEnumerable<string> In(TrialSpec?[] trials, IEnumerable<string> searched)
+    {
+        // One name above the limit is enough to refuse a sweep, and a hostile one can't cause more work.
+        string[] named =
+        [
+            .. from path in _byNaming[true]
+            let start = path.Split('.')[0]
+            let map = TrialSpec.Descriptor.FindFieldByName(start).Accessor
+            from name in trials
+                .OfType<TrialSpec>()
+                .SelectMany(trial => ((IDictionary)map.GetValue(trial)).Keys.Cast<string>().Take(MaxNames + 1))
+                .Union(
+                    searched
+                        .Where(key => key.StartsWith($"{start}.", StringComparison.Ordinal))
+                        .Select(NameIn)
+                        .OfType<string>()
+                        .Distinct()
+                        .Take(MaxNames + 1)
+                )
+            select path.Replace(AnyName, name, StringComparison.Ordinal),
+        ];
+        return named.Length == 0 ? _byNaming[false] : _byNaming[false].Concat(named).Order(StringComparer.Ordinal);
+    }
+
     private static bool IsWhole(double number, double min, double max) =>
         number >= min && number <= max && Math.Floor(number) == number;
 }
 
-/// <summary>Access to the fields of a protobuf message by dotted path, such as <c>model.width</c>. Lists and maps have no path.</summary>
+/// <summary>Access to the fields of a protobuf message by dotted path, such as <c>model.width</c>. Lists have no path, and of maps only those of a trial.</summary>
 public sealed class MessagePaths
 {
     private readonly SortedDictionary<string, FieldDescriptor[]> _chains = new(StringComparer.Ordinal);
@@ -109,46 +155,58 @@ public sealed class MessagePaths
     public static bool IsGroup(FieldDescriptor field) =>
         field.FieldType == FieldType.Message && field.MessageType != Value.Descriptor;
 
-    public FieldDescriptor? Find(string path) => _chains.TryGetValue(path, out var chain) ? chain[^1] : null;
+    public FieldDescriptor? Find(string path) => FindChain(path)?[^1];
 
     public object? Get(IMessage root, string path) =>
-        Owner(root, path) is { } owner && _chains[path][^1] is var field && field.Accessor.HasValue(owner)
-            ? field.Accessor.GetValue(owner)
+        Owner(root, path) is { } owner && Find(path)!.Accessor is var field && field.HasValue(owner)
+            ? field.GetValue(owner)
             : null;
 
-    public void Set(IMessage root, string path, object value)
-    {
-        var message = root;
-        var chain = _chains[path];
-        foreach (var group in chain[..^1])
-        {
-            if (group.Accessor.GetValue(message) is not IMessage child)
-            {
-                child = group.MessageType.Parser.ParseFrom(ByteString.Empty);
-                group.Accessor.SetValue(message, child);
-            }
-
-            message = child;
-        }
-
-        chain[^1].Accessor.SetValue(message, value);
-    }
+    public void Set(IMessage root, string path, object value) =>
+        Find(path)!.Accessor.SetValue(Owner(root, path, creates: true), value);
 
     public void Clear(IMessage root, string path)
     {
         if (Owner(root, path) is { } owner)
         {
-            _chains[path][^1].Accessor.Clear(owner);
+            Find(path)!.Accessor.Clear(owner);
         }
     }
 
+    /// <summary>Returns the type of a group's message, or that of a map's values.</summary>
+    public static MessageDescriptor TypeOf(FieldDescriptor field) =>
+        field.IsMap ? field.MessageType.FindFieldByName("value").MessageType : field.MessageType;
+
+    private FieldDescriptor[]? FindChain(string path) =>
+        _chains.GetValueOrDefault(path) ?? _chains.GetValueOrDefault(ParameterPath.Declared(path));
+
     /// <summary>Returns the message that contains the last field of the path. Null if a message along the path is missing.</summary>
-    private IMessage? Owner(IMessage root, string path)
+    /// <param name="creates">True to add the missing messages.</param>
+    private IMessage? Owner(IMessage message, string path, bool creates = false)
     {
-        IMessage? message = root;
-        foreach (var group in _chains[path][..^1])
+        foreach (var group in FindChain(path)![..^1])
         {
-            message = message is null ? null : (IMessage?)group.Accessor.GetValue(message);
+            var value = group.Accessor.GetValue(message);
+            var child = (IMessage?)(group.IsMap ? ((IDictionary)value)[ParameterPath.NameIn(path)!] : value);
+            if (child is null && !creates)
+            {
+                return null;
+            }
+
+            if (child is null)
+            {
+                child = TypeOf(group).Parser.ParseFrom(ByteString.Empty);
+                if (value is IDictionary map)
+                {
+                    map[ParameterPath.NameIn(path)!] = child;
+                }
+                else
+                {
+                    group.Accessor.SetValue(message, child);
+                }
+            }
+
+            message = child;
         }
 
         return message;
@@ -156,16 +214,23 @@ public sealed class MessagePaths
 
     private void Collect(MessageDescriptor message, FieldDescriptor[] above)
     {
-        foreach (var field in message.Fields.InDeclarationOrder().Where(field => !field.IsRepeated))
+        var hasNames = above is [] && message == TrialSpec.Descriptor;
+        foreach (var field in message.Fields.InDeclarationOrder().Where(field => !field.IsRepeated || hasNames))
         {
             FieldDescriptor[] chain = [.. above, field];
             if (IsGroup(field))
             {
-                Collect(field.MessageType, chain);
+                Collect(TypeOf(field), chain);
             }
             else
             {
-                _chains.Add(string.Join('.', chain.Select(part => part.Name)), chain);
+                _chains.Add(
+                    string.Join(
+                        '.',
+                        chain.Select(part => part.IsMap ? $"{part.Name}.{ParameterPath.AnyName}" : part.Name)
+                    ),
+                    chain
+                );
             }
         }
     }

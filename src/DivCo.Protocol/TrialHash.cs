@@ -24,7 +24,7 @@ public static class TrialHash
     public static string CanonicalText(TrialSpec resolved)
     {
         var text = new StringBuilder("divco.v1.TrialSpec\n");
-        foreach (var path in ParameterPath.All)
+        foreach (var path in ParameterPath.In(resolved))
         {
             if (ParameterPath.Get(resolved, path) is { } value)
             {

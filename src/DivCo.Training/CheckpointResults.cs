@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
@@ -122,10 +123,10 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
-        var images = GenerateSamples(checkpoint);
+        var (images, own) = GenerateSamples(checkpoint);
         _energy ??= EnergyDistance.For(run.Replica.Dataset, _task.PictureConditions);
         var rows = _task.PictureConditions.Count;
-        var metrics = new Dictionary<string, double>
+        var metrics = new Dictionary<string, double>(own)
         {
             [StepMetrics.EnergyDistance] = _energy.Compute(images),
             [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
@@ -139,15 +140,19 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         });
     }
 
-    /// <summary>Generates the sample images of a checkpoint. Its weights take up the device's memory only during this call.</summary>
-    private float[] GenerateSamples(WrittenCheckpoint checkpoint)
+    /// <summary>Generates the sample images of a checkpoint, and computes the user's metrics. Its weights take up the device's memory only during this call.</summary>
+    private (float[] Images, Dictionary<string, double> Metrics) GenerateSamples(WrittenCheckpoint checkpoint)
     {
         List<FlatTensors> weights = [];
         try
         {
             weights.AddRange(_task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
             Load(checkpoint, weights);
-            return FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token);
+            var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as IConditionedImages;
+            return (
+                FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token),
+                OwnMetrics.Compute(run.Replica.Config, _task, weights, images, _leaving.Token)
+            );
         }
         finally
         {

@@ -59,7 +59,7 @@ public sealed class SourceCheckpoint
     {
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        using var task = TaskCatalog.CreateBlank(_config, _dataset, ComputeDevice.Cpu);
+        using var task = TaskCatalog.CreateBlank(_config.WithoutTraining(), _dataset, ComputeDevice.Cpu);
         return Describe(task);
     }
 

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Training.Evaluation;
+using DivCo.Protocol;
 
 namespace DivCo.Training;
 
@@ -112,7 +112,7 @@ internal sealed class StepMetrics(
 
     /// <summary>Returns true if a metric isn't a loss, but the speed or a metric of generated images.</summary>
     public static bool IsAuxiliary(string metric) =>
-        metric is Pace or EnergyDistance or Diversity or SampleVariance || EvaluationMetrics.All.Contains(metric);
+        !metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal);
 
     public void BeginStep() => _began = _clock();
 

@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.Reflection;
@@ -72,7 +73,9 @@ public sealed class GeneratedFileTests
                 ),
                 .. from inner in groups
                 where message.Key == "trial" && inner.Key != "trial"
-                select new ProtoField(MessageName(inner.Key), inner.Key, ""),
+                let type = MessageName(inner.Key)
+                let isMap = ParameterPath.NameIn(inner.First().Path) is not null
+                select new ProtoField(isMap ? $"map<string, {type}>" : type, inner.Key, ""),
             ];
             AppendMessage(proto, MessageName(message.Key), fields);
         }

@@ -49,7 +49,7 @@ internal static class ChangedFile
 
         var (before, now) = (Select(old.Spec.Trial), Select(sweep.Spec.Trial));
         var changes = (
-            from path in ParameterPath.All
+            from path in ParameterPath.In(before, now)
             where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)
             where !Equals(ParameterPath.Get(before, path), ParameterPath.Get(now, path))
             select $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"

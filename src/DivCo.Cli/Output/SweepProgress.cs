@@ -104,9 +104,8 @@ internal static class SweepEvents
     private static string FormatProgress(Trial trial, SweepSpec? spec)
     {
         var metrics = KnownMetrics
-            .All.Where(name =>
-                name != MetricNames.Diversity && !MetricNames.IsEvaluated(name) && trial.Metrics.ContainsKey(name)
-            )
+            .Sort(trial.Metrics.Keys)
+            .Where(name => name != MetricNames.Diversity && !MetricNames.IsEvaluated(name))
             .Select(name => $" {name} {Terminal.FormatNumber(trial.Metric(name))}");
         var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
         return $"{trial.Id} step {trial.Step}/{trial.Steps}{string.Concat(metrics)}{left}";

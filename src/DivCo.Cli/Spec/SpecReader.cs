@@ -92,7 +92,7 @@ internal sealed class SpecReader(List<Finding> findings)
     {
         if (field.IsMap)
         {
-            ReadParameters((IDictionary<string, ParameterSpec>)field.Accessor.GetValue(message), value, path);
+            ReadMap((IDictionary)field.Accessor.GetValue(message), MessagePaths.TypeOf(field), value, path);
         }
         else if (field.IsRepeated && MessagePaths.IsGroup(field))
         {
@@ -118,15 +118,15 @@ internal sealed class SpecReader(List<Finding> findings)
         }
     }
 
-    private void ReadParameters(IDictionary<string, ParameterSpec> parameters, YamlTree tree, string path)
+    private void ReadMap(IDictionary map, MessageDescriptor type, YamlTree tree, string path)
     {
         if (tree is not YamlTree.Mapping mapping)
         {
-            AddError(
-                tree.Place,
-                path,
-                $"expected a mapping, found {tree.Description}; write trial fields with the values to search, such as tau: {{values: [0.1, 1]}}"
-            );
+            var entries =
+                type == ParameterSpec.Descriptor
+                    ? "trial fields with the values to search, such as tau: {values: [0.1, 1]}"
+                    : "names with their files, such as ssim: {file: ssim.pt2}";
+            AddError(tree.Place, path, $"expected a mapping, found {tree.Description}; write {entries}");
             return;
         }
 
@@ -134,15 +134,15 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             var below = $"{path}.{Violation.Shorten(key.Text)}";
             Places[below] = key.Place;
-            var parameter = new ParameterSpec();
+            var entry = type.Parser.ParseFrom(ByteString.Empty);
             if (!IsWellFormed(key.Text))
             {
-                AddError(key.Place, below, "is not a trial field");
+                AddError(key.Place, below, "is not a valid name");
                 continue;
             }
 
-            Read(parameter, value, below);
-            parameters[key.Text] = parameter;
+            Read(entry, value, below);
+            map[key.Text] = entry;
         }
     }
 

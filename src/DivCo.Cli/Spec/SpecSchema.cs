@@ -1,6 +1,7 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
@@ -78,7 +79,15 @@ internal static class SpecSchema
             var below = path + field.Name;
             properties[field.Name] = field switch
             {
-                { IsMap: true } => BuildParameters(),
+                { Name: "parameters" } => BuildParameters(),
+                { IsMap: true } => new JsonObject
+                {
+                    ["type"] = "object",
+                    ["additionalProperties"] = BuildGroup(
+                        MessagePaths.TypeOf(field),
+                        $"{below}.{ParameterPath.AnyName}."
+                    ),
+                },
                 { FieldType: FieldType.Message, IsRepeated: true } => new JsonObject
                 {
                     ["type"] = "array",
@@ -98,7 +107,7 @@ internal static class SpecSchema
     /// </summary>
     private static JsonObject BuildParameters()
     {
-        var parameters = new JsonObject();
+        var (parameters, named) = (new JsonObject(), new JsonObject());
         foreach (var path in ParameterPath.All)
         {
             var (row, type) = (_fields[$"trial.{path}"], ParameterPath.Find(path)!.FieldType);
@@ -119,11 +128,21 @@ internal static class SpecSchema
                 properties[field.Name] = schema;
             }
 
-            parameters[path] = BuildMapping(properties);
-            parameters[path]!["description"] = Description(row);
+            var parameter = BuildMapping(properties);
+            parameter["description"] = Description(row);
+            if (ParameterPath.NameIn(path) is { } name)
+            {
+                named[$"^{Regex.Escape(path).Replace(name, @"\w+")}$"] = parameter;
+            }
+            else
+            {
+                parameters[path] = parameter;
+            }
         }
 
-        return BuildMapping(parameters);
+        var group = BuildMapping(parameters);
+        group["patternProperties"] = named;
+        return group;
     }
 
     private static JsonObject BuildLeaf(SpecField field, FieldType type)
@@ -149,7 +168,9 @@ internal static class SpecSchema
         switch (rule)
         {
             case FieldRule.Names names:
-                schema["enum"] = new JsonArray([.. names.Members.Select(name => JsonValue.Create(name))]);
+                schema[names.Others is null ? "enum" : "examples"] = new JsonArray([
+                    .. names.Members.Select(name => JsonValue.Create(name)),
+                ]);
                 break;
             case FieldRule.Size size:
                 (schema["minimum"], schema["maximum"]) = (1, size.Max);

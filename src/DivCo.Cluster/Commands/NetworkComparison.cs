@@ -31,6 +31,8 @@ internal static class NetworkComparison
         "dataset.path",
         "evaluation.features",
         "evaluation.perceptual",
+        "losses.NAME.file",
+        "metrics.NAME.file",
         "model.channels",
         "model.discriminator",
         "model.encoder",
@@ -41,7 +43,7 @@ internal static class NetworkComparison
     ];
 
     /// <summary>The fields that determine the kernels of networks. A kernel may fail only with a combination of them.</summary>
-    private static readonly string[] _combined = ["precision", "r1"];
+    private static readonly string[] _combined = ["precision", "r1", "gradient_penalty"];
 
     /// <summary>Compares the networks in a child process. They must have passed <see cref="NetworkTest"/>.</summary>
     /// <param name="sweep">A complete spec that names networks by their paths.</param>
@@ -119,8 +121,9 @@ internal static class NetworkComparison
     internal static IEnumerable<TrialSpec> SelectTrials(SweepSpec sweep)
     {
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => Values(drawn.Value)[0]);
-        var choices = _deciding
-            .Where(sweep.Parameters.ContainsKey)
+        var choices = ParameterPath
+            .In(sweep)
+            .Where(path => sweep.Parameters.ContainsKey(path) && _deciding.Contains(ParameterPath.Declared(path)))
             .SelectMany(field => Values(sweep.Parameters[field]).Skip(1), (field, value) => With(first, field, value))
             .Prepend(first);
         foreach (var field in _combined.Where(sweep.Parameters.ContainsKey))
@@ -146,19 +149,14 @@ internal static class NetworkComparison
     private static IEnumerable<NetworkFinding> Compare(TrialSpec trial, HashSet<string> unusable, ComputeDevice device)
     {
         var here = trial.Clone();
-        if (unusable.Contains(here.Model.Generator))
+        foreach (var path in ParameterPath.In(trial).Where(path => unusable.Contains(ParameterPath.Get(trial, path))))
         {
-            here.Model.ClearGenerator();
+            ParameterPath.Set(here, path, null);
         }
 
-        if (unusable.Contains(here.Model.Discriminator))
+        if (here.Model.Discriminator != trial.Model.Discriminator)
         {
-            here.Model.ClearDiscriminator();
-        }
-
-        if (unusable.Contains(here.Model.Encoder))
-        {
-            here.Model.ClearEncoder();
+            here.Losses.Clear(); // they may take its outputs
         }
 
         try

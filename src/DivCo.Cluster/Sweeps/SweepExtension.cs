@@ -27,9 +27,9 @@ internal static class SweepExtension
         }
 
         foreach (
-            var path in ParameterPath.All.Where(path =>
-                !old.Parameters.ContainsKey(path) && !spec.Parameters.ContainsKey(path)
-            )
+            var path in ParameterPath
+                .In(old.Trial, spec.Trial)
+                .Where(path => !old.Parameters.ContainsKey(path) && !spec.Parameters.ContainsKey(path))
         )
         {
             if (!Equals(ParameterPath.Get(old.Trial, path), ParameterPath.Get(spec.Trial, path)))

@@ -37,16 +37,7 @@ internal sealed class ReplicaEvaluation : IDisposable
             device,
             new BatchRunner(1, abort)
         );
-        Task = TaskCatalog.CreateBlank(
-            config with
-            {
-                BatchSize = 1,
-                DataShards = 1,
-                NegativeShards = 1,
-            },
-            evaluation.Test,
-            device
-        ); // batch size 1, because the test split may be smaller than a training batch
+        Task = TaskCatalog.CreateBlank(config.WithoutTraining(), evaluation.Test, device);
         Images = new GeneratedImages(Task, evaluation.Settings, _nets, evaluation.Test);
     }
 

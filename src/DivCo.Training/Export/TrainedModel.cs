@@ -24,10 +24,7 @@ public sealed class TrainedModel : IDisposable
     {
         TorchRuntime.EnterThread();
         (Dataset, Step) = (dataset, snapshot.Step);
-
-        // Use batch size 1, because the data set may be smaller than a training batch. The model is never trained, so the size has no other effect.
-        config = config with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
-        Task = TaskCatalog.CreateBlank(config, dataset, device);
+        Task = TaskCatalog.CreateBlank(config.WithoutTraining(), dataset, device);
         try
         {
             new CanonicalFile(Task.State).Assign(snapshot.AveragedWeights);

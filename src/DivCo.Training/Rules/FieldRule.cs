@@ -49,7 +49,11 @@ public abstract record FieldRule
 
     public sealed record Names(params string[] Members) : FieldRule
     {
-        public override string Allowed => Members is [var only] ? only : $"one of {string.Join(", ", Members)}";
+        /// <summary>Describes more names, which depend on the sweep. Null if there are none.</summary>
+        public string? Others { get; init; }
+
+        public override string Allowed =>
+            Members is [var only] ? only : $"one of {string.Join(", ", Members.Append(Others).OfType<string>())}";
 
         public override bool Allows(Value value) => Members.Contains(value.StringValue);
     }
@@ -99,7 +103,7 @@ internal static class TrialRules
 {
     public static IEnumerable<Violation> Check(SweepSpec spec)
     {
-        foreach (var path in ParameterPath.All)
+        foreach (var path in ParameterPath.In(spec.Trial))
         {
             if (ParameterPath.Get(spec.Trial, path) is not { } value)
             {

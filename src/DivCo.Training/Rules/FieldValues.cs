@@ -88,7 +88,7 @@ internal sealed class FieldValues(SweepSpec spec)
     {
         // Searching a field of evaluation doesn't turn evaluation on, so that field is reported as unused.
         var axes = (
-            from path in ParameterPath.All
+            from path in ParameterPath.In(spec)
             where spec.Parameters.ContainsKey(path)
             where spec.Trial.Evaluation is not null || !path.StartsWith("evaluation.", StringComparison.Ordinal)
             let values = Extremes(path)

@@ -19,6 +19,7 @@ internal static class GoalRules
             (Func<TrialSpec, bool>)objective.IsIn
         ),
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
+        (MetricNames.LossGp, "gradient_penalty above 0", trial => trial.GradientPenalty > 0),
         (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.NearestError, "task: paired", trial => trial.Task == Tasks.Paired),
@@ -122,7 +123,7 @@ internal static class GoalRules
         {
             if (
                 (
-                    SearchRules.OneOf($"metrics[{k}].name", metrics[k].Name, KnownMetrics.All)
+                    SearchRules.OneOf($"metrics[{k}].name", metrics[k].Name, LossRules.MetricsIn(spec))
                     ?? SearchRules.OneOf(
                         $"metrics[{k}].goal",
                         metrics[k].Goal,

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
@@ -22,12 +23,14 @@ public static class NetworkFields
         "model.encoder",
         "evaluation.features",
         "evaluation.perceptual",
+        "losses.NAME.file",
+        "metrics.NAME.file",
     ];
 
     /// <summary>Returns every network that a spec names, as a fixed or a searched value, with the path of its field.</summary>
     public static IEnumerable<(string Field, string Value)> ValuesIn(SweepSpec spec)
     {
-        foreach (var path in _paths)
+        foreach (var path in PathsIn(spec))
         {
             if (
                 spec.Trial is not null
@@ -61,7 +64,7 @@ public static class NetworkFields
     public static SweepSpec ReplaceValues(SweepSpec spec, Func<string, string> other)
     {
         var copy = spec.Clone();
-        foreach (var path in _paths)
+        foreach (var path in PathsIn(spec))
         {
             if (
                 copy.Trial is not null
@@ -92,9 +95,8 @@ public static class NetworkFields
 
     /// <summary>Returns true if a field of a spec names a network, such as <c>parameters.model.generator.values[0]</c>.</summary>
     public static bool Contains(string field) =>
-        Array.Exists(_paths, path =>
-            field == $"trial.{path}" || field.StartsWith($"parameters.{path}", StringComparison.Ordinal)
-        );
+        Regex.Replace(field, @"\.values(\[\d+\])?$", "").Split('.', 2) is ["trial" or "parameters", var path]
+        && _paths.Contains(ParameterPath.Declared(path));
 
     /// <summary>Returns true if a value is a file's SHA-256, not its path.</summary>
     public static bool IsHash(string value) => value.Length == HashDigits && value.All(char.IsAsciiHexDigitLower);
@@ -110,6 +112,9 @@ public static class NetworkFields
             $"{string.Join(", ", words)}, or the path of a .pt2 file"
         );
 
+    private static IEnumerable<string> PathsIn(SweepSpec spec) =>
+        _paths.SelectMany(declared => ParameterPath.In(spec).Where(path => ParameterPath.Declared(path) == declared));
+
     private static bool IsNetwork(string path, string value) =>
-        path.StartsWith("model.", StringComparison.Ordinal) || IsEvaluationNetwork(value);
+        !path.StartsWith("evaluation.", StringComparison.Ordinal) || IsEvaluationNetwork(value);
 }

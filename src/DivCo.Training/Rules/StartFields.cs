@@ -68,7 +68,7 @@ public static class StartFields
             one.Parameters[path] = new ParameterSpec { Values = { value } };
         }
 
-        foreach (var path in ParameterPath.All.Intersect([.. given.Keys, "start_from", "origin"]))
+        foreach (var path in ParameterPath.In(one).Intersect([.. given.Keys, "start_from", "origin"]))
         {
             ParameterPath.Set(one.Trial, path, null);
         }

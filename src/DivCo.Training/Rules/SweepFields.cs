@@ -57,7 +57,7 @@ public static class SweepFields
         },
         new(
             "metric.name",
-            new FieldRule.Names([.. KnownMetrics.All]),
+            new FieldRule.Names([.. KnownMetrics.All]) { Others = "the name of your own metric or loss" },
             "Metric that trials and checkpoints are compared by."
         )
         {
@@ -72,7 +72,7 @@ public static class SweepFields
             "Whether lower or higher values of the metric are better."
         )
         {
-            Default = new("the better direction for the metric") { OfSweep = spec => GoalOf(spec.Metric) },
+            Default = new("the better direction for the metric") { OfSweep = spec => GoalOf(spec, spec.Metric) },
         },
         new("limits.max_trials", new FieldRule.Range(1, SweepLimits.MaxTrials), "Maximum number of trials in a sweep.")
         {
@@ -297,9 +297,10 @@ public static class SweepFields
             ? string.Join(", ", keys)
             : $"those that 'divco explain{(group.Length > 0 ? " " + group : "")}' lists";
 
-    /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves.</summary>
-    internal static string GoalOf(Metric metric) =>
+    /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves, or null for an own metric.</summary>
+    internal static string? GoalOf(SweepSpec spec, Metric metric) =>
         metric.HasGoal ? metric.Goal
+        : LossRules.NamesIn(spec, "metrics").Contains(metric.Name) ? null
         : metric.Name is MetricNames.Diversity or MetricNames.SampleVariance or MetricNames.SamplesPerS
         || MetricNames.EvaluatedHigher.Contains(metric.Name)
             ? SweepSpecRules.Maximize

@@ -33,7 +33,10 @@ public static class SweepDefaults
 
         foreach (var metric in complete.Metrics)
         {
-            metric.Goal = SweepFields.GoalOf(metric);
+            if (SweepFields.GoalOf(complete, metric) is { } goal)
+            {
+                metric.Goal = goal;
+            }
         }
 
         TrialDefaults.Apply(complete);
@@ -93,6 +96,7 @@ public static class SweepSpecRules
             .. TrialRules.Check(complete),
             .. TrialDefaults.FindUnused(space),
             .. CombinationRules.Check(complete, space),
+            .. LossRules.Check(complete, space),
             .. StartFields.Check(complete, space),
         ];
     }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
@@ -11,7 +12,7 @@ public static class SweepSpace
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static SearchSpace Create(SweepSpec spec)
     {
-        var searched = TrialFields.All.Where(field => spec.Parameters.ContainsKey(field.Path)).ToList();
+        var searched = ParameterPath.In(spec).Where(spec.Parameters.ContainsKey).Select(TrialFields.Get).ToList();
         if (searched.All(field => field.When is null))
         {
             return new SearchSpace(spec.Parameters);

@@ -108,6 +108,14 @@ internal static class TaskRules
             );
         }
 
+        if (trial.Adversarial == "wasserstein" && !FieldConditions.TrainedInTurns.Holds(trial))
+        {
+            yield return (
+                "adversarial",
+                $"wasserstein needs gradient_penalty, which only exists {FieldConditions.TrainedInTurns.Text}; use lsgan, hinge or bce"
+            );
+        }
+
         if (trial.Task == Tasks.Paired && trial.Model.HasGenerator != trial.Model.HasDiscriminator)
         {
             yield return (

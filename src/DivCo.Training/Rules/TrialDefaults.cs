@@ -32,7 +32,10 @@ internal static class TrialDefaults
         }
 
         foreach (
-            var field in TrialFields.All.Where(field => IsImplied(field, ParameterPath.Get(spec.Trial, field.Path)))
+            var field in ParameterPath
+                .In(spec.Trial)
+                .Select(TrialFields.Get)
+                .Where(field => IsImplied(field, ParameterPath.Get(spec.Trial, field.Path)))
         )
         {
             ParameterPath.Set(spec.Trial, field.Path, null);
@@ -45,10 +48,11 @@ internal static class TrialDefaults
     {
         // Fields depend on each other in no declared order. Each pass settles at least one more of them, unless they form a cycle.
         var trial = given.Clone();
-        for (var pass = 0; pass <= TrialFields.All.Count; pass++)
+        var fields = ParameterPath.In(given).Select(TrialFields.Get).ToList();
+        for (var pass = 0; pass <= fields.Count; pass++)
         {
             var isSettled = true;
-            foreach (var field in TrialFields.All)
+            foreach (var field in fields)
             {
                 var value = FindValue(field, given, trial);
                 if (!Equals(value, ParameterPath.Get(trial, field.Path)))

@@ -11,7 +11,8 @@ public static class TrialFields
     private static readonly Dictionary<string, SpecField> _byPath = All.ToDictionary(field => field.Path);
 
     /// <summary>Returns the field with this path below <c>trial</c>.</summary>
-    public static SpecField Get(string path) => _byPath[path];
+    public static SpecField Get(string path) =>
+        _byPath.GetValueOrDefault(path) ?? _byPath[ParameterPath.Declared(path)] with { Path = path };
 
     private static IReadOnlyList<SpecField> CompareWithProtocol(IReadOnlyList<SpecField> declared)
     {

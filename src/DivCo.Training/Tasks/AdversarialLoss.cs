@@ -6,22 +6,35 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tasks;
 
 /// <summary>
-/// The R1 penalty (Mescheder et al., ICML 2018). It keeps the discriminator's gradient at real images small, since a steep gradient would push
-/// generated images past the real ones.
+/// Penalties on the gradient of each image's logits with respect to the image. The results are float64 sums over the images, with an autograd graph.
+/// The caller divides them by the number of images in the whole batch. The images must require gradients.
 /// </summary>
 internal static class GradientPenalty
 {
     /// <summary>
-    /// Returns the squared norm of the gradient of each image's logits, summed over the images. The result is float64 and has an autograd graph. The
-    /// caller divides it by the number of images in the whole batch.
+    /// Returns the R1 penalty (Mescheder et al., ICML 2018): the squared norm of the gradient at real images. A steep gradient would push generated
+    /// images past the real ones.
     /// </summary>
-    /// <param name="images">The real images that the logits were computed from. They must require gradients.</param>
-    public static Tensor Sum(Tensor logits, Tensor images)
+    /// <param name="logits">The logits of each scale.</param>
+    public static Tensor Sum(IReadOnlyList<Tensor> logits, Tensor images) => SquaredSlope(logits, images).sum();
+
+    /// <summary>Returns the penalty of WGAN-GP (Gulrajani et al., NeurIPS 2017): (norm of the gradient - 1)^2.</summary>
+    /// <param name="mixed">Random points between real and generated images.</param>
+    public static Tensor SumAroundOne(IReadOnlyList<Tensor> logits, Tensor mixed)
     {
-        autograd.backward(logits.sum(), retain_graph: true, create_graph: true, inputs: [images]);
+        // The square root has no derivative at 0.
+        var squares = Layers.Add(SquaredSlope(logits, mixed).flatten(1).sum(dim: 1), Layers.Number(mixed, 1e-24));
+        var excess = squares.sqrt().sub(Layers.One);
+        return (excess * excess).sum();
+    }
+
+    private static Tensor SquaredSlope(IReadOnlyList<Tensor> logits, Tensor images)
+    {
+        var sum = logits.Select(scale => scale.sum()).Aggregate(Layers.Add);
+        autograd.backward(sum, retain_graph: true, create_graph: true, inputs: [images]);
         var slope = images.grad!.to(float64);
         images.grad = null; // Breaks a reference cycle: the gradient's graph refers to the images.
-        return (slope * slope).sum();
+        return slope * slope;
     }
 }
 
@@ -33,30 +46,32 @@ internal sealed class AdversarialLoss(AdversarialForm form)
     private static readonly Scalar One = 1.0.ToScalar();
     private static readonly Scalar Half = 0.5.ToScalar();
 
-    /// <summary>Returns the discriminator's loss on real samples: bce log(1 + exp(-x)), hinge max(0, 1 - x), least squares (x - 1)^2.</summary>
+    /// <summary>Returns the discriminator's loss on real samples: bce log(1 + exp(-x)), hinge max(0, 1 - x), least squares (x - 1)^2, Wasserstein -x.</summary>
     public Tensor Real(Tensor logits) =>
         form switch
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
             AdversarialForm.Hinge => BelowMargin(logits),
+            AdversarialForm.Wasserstein => -logits,
             _ => Square(logits.sub(One)),
         };
 
-    /// <summary>Returns the discriminator's loss on generated samples: bce log(1 + exp(x)), hinge max(0, 1 + x), least squares x^2.</summary>
+    /// <summary>Returns the discriminator's loss on generated samples: bce log(1 + exp(x)), hinge max(0, 1 + x), least squares x^2, Wasserstein x.</summary>
     public Tensor Fake(Tensor logits) =>
         form switch
         {
             AdversarialForm.Bce => NegativeLogSigmoid(-logits),
             AdversarialForm.Hinge => BelowMargin(-logits),
+            AdversarialForm.Wasserstein => logits,
             _ => Square(logits),
         };
 
-    /// <summary>Returns the generator's loss: bce log(1 + exp(-x)), which doesn't saturate; hinge -x; least squares (x - 1)^2.</summary>
+    /// <summary>Returns the generator's loss: bce log(1 + exp(-x)), which doesn't saturate; hinge and Wasserstein -x; least squares (x - 1)^2.</summary>
     public Tensor Generator(Tensor logits) =>
         form switch
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
-            AdversarialForm.Hinge => -logits,
+            AdversarialForm.Hinge or AdversarialForm.Wasserstein => -logits,
             _ => Square(logits.sub(One)),
         };
 

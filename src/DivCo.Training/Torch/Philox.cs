@@ -53,6 +53,8 @@ internal enum StreamPurpose : byte
     RealDropout = 61,
     FakeDropout = 62,
     JudgementDropout = 63,
+    Mixing = 70,
+    MixedDropout = 71,
 }
 
 /// <summary>

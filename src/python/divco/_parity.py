@@ -3,6 +3,7 @@ import collections
 import contextlib
 import copy
 import itertools
+import json
 import numbers
 import pickle
 import random
@@ -36,8 +37,8 @@ OWN_CHANCE = "The export would keep one draw forever. Use dropout layers, or a p
 Difference = collections.namedtuple("Difference", "what advice")
 
 
-def export(module, arguments, dynamic_shapes=None, file=None):
-    """Returns the exported program as a module with its own tensors, and saves it to `file`.
+def export(module, arguments, dynamic_shapes=None, file=None, roles=None):
+    """Returns the exported program as a module with its own tensors, and saves it to `file`, with the `roles` of its inputs and outputs.
 
     The comparison doesn't read the file, because torch.export.load fails on no_grad blocks without a result.
     """
@@ -49,9 +50,16 @@ def export(module, arguments, dynamic_shapes=None, file=None):
             if not unused.users:                        # checkpointing leaves such a tensor, and the trainer would refuse it
                 program.graph.erase_node(unused)
         if file:
-            torch.export.save(program, file)
+            torch.export.save(program, file, extra_files={"divco.json": json.dumps(roles)} if roles else None)
         warnings.simplefilter("ignore")                 # copying warns about PyTorch's own internals
         return copy.deepcopy(program.module())
+
+
+def try_out(module, arguments):
+    """Returns the result of one call, and leaves the module as it was."""
+    with _borrowed(module), torch.no_grad():
+        positional, keywords = _copied(arguments)
+        return module(*positional, **keywords)
 
 
 def explain_failure(network, arguments):

@@ -7,6 +7,7 @@ import warnings
 
 import torch
 from torch.export import Dim
+from torch.utils._pytree import tree_leaves, tree_map
 
 from . import _parity
 
@@ -15,11 +16,14 @@ class ExportError(ValueError):
     """The saved network would train differently than the module does in PyTorch."""
 
 
-def save_network(network, inputs, file, features=None):
+def save_network(network, inputs, file, features=None, logits=None):
     """Writes `network`, an nn.Module, to the path `file`. `inputs` are example inputs with 2 rows or more each.
 
     `features` is for a discriminator that returns only logits. It names a layer, usually the last one, such as "linear". The saved network also
     returns the input of that layer. The contrastive term compares images by these features.
+
+    `logits` is for a discriminator with several scales, or with more than two outputs. It's a function that picks the logits of the adversarial
+    loss from the discriminator's result, such as `lambda scales: [scale[-1] for scale in scales]`.
 
     torch.export saves only the tensor operations of one forward pass. So this function runs both the module and the saved network on the CPU, and
     compares their outputs, buffers and gradients. The module and the state of the random number generators stay as they were.
@@ -27,20 +31,44 @@ def save_network(network, inputs, file, features=None):
     Raises ExportError, and writes nothing, if the two differ. The message names the layers, and says how to write them.
     Warns about code that isn't saved, if it made no difference in the comparison.
     """
+    with torch.inference_mode(False):
+        roles = _find_roles(network, inputs, features, logits)
+    with _returning_input_of(network, features) if features else contextlib.nullcontext():
+        _save(network, inputs, file, roles)
+
+
+def _find_roles(network, inputs, features, logits):
+    """Returns the positions of a discriminator's logits and features among its outputs. None if the first is logits, and the second features."""
+    result = _parity.try_out(network, (tuple(inputs), {}))
+    outputs = tree_leaves(result)
+    if logits is None and (len(outputs) > 2 or (len(outputs) == 2 and outputs[1].shape[1:2] in ((), (1,)))):
+        raise ValueError(
+            f"{type(network).__name__} returns {len(outputs)} tensors; say which are the logits of the adversarial loss, "
+            "for example with logits=lambda outputs: outputs[0], or logits=lambda scales: [scale[-1] for scale in scales]")
+    if logits is None and not features:
+        return None
+    positions = {id(output): position for position, output in enumerate(outputs)}
+    picked = [positions.get(id(one)) for one in tree_leaves(logits(result))] if logits else [0]
+    if not picked or None in picked:
+        raise ValueError("logits: expected a function that returns one or more of the network's outputs, unchanged")
+    return {"logits": picked, "features": len(outputs) if features else None}
+
+
+def _save(module, inputs, file, roles):
     arguments, saved = (tuple(inputs), {}), io.BytesIO()
-    rows = ({0: Dim("rows", min=1)},) * len(inputs)     # allow any number of rows
-    with torch.inference_mode(False), torch.enable_grad(), _returning_input_of(network, features) if features else contextlib.nullcontext():
+    rows = Dim("rows", min=1)                           # allow any number of rows
+    with torch.inference_mode(False), torch.enable_grad():
         try:
-            program = _parity.export(network, arguments, rows, saved)
+            program = _parity.export(module, arguments, tree_map(lambda _: {0: rows}, arguments[0]), saved, roles)
         except RuntimeError as error:
-            if causes := _parity.explain_failure(network, arguments):
+            if causes := _parity.explain_failure(module, arguments):
                 raise ExportError("\n".join([f"{file} wasn't written, because torch.export failed:", *causes])) from error
             raise
-        differences, doubts = _parity.check(network, arguments, program)
+        differences, doubts = _parity.check(module, arguments, program)
     if differences:
         raise ExportError("\n".join([f"{file} wasn't written, because it would train differently than in PyTorch:", *differences]))
     for doubt in doubts:
-        warnings.warn(f"{file}: {doubt}", stacklevel=2)
+        warnings.warn(f"{file}: {doubt}", stacklevel=3)
     pathlib.Path(file).write_bytes(saved.getbuffer())
 
 

@@ -33,6 +33,7 @@ public sealed class SpecFieldTests
         Assert.Equal(
             SweepFields
                 .Paths.All.Select(path => path is "name" or "note" ? $"metadata.{path}" : path)
+                .Union(ParameterPath.All.Select(path => $"trial.{path}"))
                 .Append("metadata.tags")
                 .Append("metrics")
                 .Concat(parameter)

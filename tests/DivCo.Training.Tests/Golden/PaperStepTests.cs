@@ -17,7 +17,11 @@ public sealed class PaperStepTests : IDisposable
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-papers-").FullName;
 
     [Theory]
+    [InlineData("acgan", 1e-4)]
+    [InlineData("biggan", 1e-4)]
     [InlineData("pix2pix", 1e-4)]
+    [InlineData("spade", 1e-4)]
+    [InlineData("wgan_gp", 1e-4)]
     public void A_step_is_that_of_the_paper_and_one_and_two_workers_give_one_hash(string name, double gradientLimit)
     {
         Python.Require("torch");

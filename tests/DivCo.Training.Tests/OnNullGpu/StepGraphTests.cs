@@ -35,6 +35,11 @@ public sealed class StepGraphTests : NullGpuTest
     public Task Graphs_give_the_same_checkpoints_and_losses_for_unpaired_images() =>
         Graphs_give_the_same_checkpoints_and_losses("unpaired");
 
+    [Fact]
+    [Trait("speed", "long")]
+    public Task Graphs_give_the_same_checkpoints_with_own_losses_and_a_gradient_penalty() =>
+        Graphs_give_the_same_checkpoints_and_losses("own losses");
+
     /// <summary>Some ranks have only negatives, slices lie across processes, and the ranks disagree about graphs.</summary>
     [Fact]
     public async Task Ranks_with_and_without_graphs_give_the_results_of_one_GPU()
@@ -50,6 +55,7 @@ public sealed class StepGraphTests : NullGpuTest
 
     [Theory]
     [InlineData("classes")]
+    [InlineData("own losses")]
     [InlineData("own networks")]
     [InlineData("paired")]
     [InlineData("unpaired")]

@@ -33,9 +33,9 @@ internal static class TrialAdoption
             "found in the results folder"
         );
         var resolved = SweepPlan.Resolve(spec, trial);
-        var own = ParameterPath.All.Where(path =>
-            !Equals(ParameterPath.Get(found, path), ParameterPath.Get(resolved, path))
-        );
+        var own = ParameterPath
+            .In(found, resolved)
+            .Where(path => !Equals(ParameterPath.Get(found, path), ParameterPath.Get(resolved, path)));
         return trial with
         {
             Parameters = Select(found, spec.Parameters.Keys.Union(own)),

@@ -112,8 +112,9 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
     {
         var metrics = checkpoint.Metrics;
+        // The Wasserstein loss is negative in a healthy training.
         var losses = metrics
-            .Where(metric => metric.Key.StartsWith(MetricNames.LossD, StringComparison.Ordinal))
+            .Where(metric => metric.Key.Split('_') is ["loss", "d", ..] && trial.Adversarial != "wasserstein")
             .Select(metric => metric.Value)
             .ToList();
         double? margin =
@@ -142,5 +143,5 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
     // Only a loss or the sample variance shows a collapse. Other metrics may be NaN
     // without harm, for example those of an evaluation that had nothing to compare.
     private static bool IsMonitored(string metric) =>
-        metric.StartsWith("loss_", StringComparison.Ordinal) || metric == MetricNames.SampleVariance;
+        metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || metric == MetricNames.SampleVariance;
 }

@@ -40,6 +40,9 @@ internal interface IDiscriminator
     /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
     long[] TrunkShape { get; }
 
+    /// <summary>Shapes of <see cref="Judgement.Outputs"/> for one image.</summary>
+    IEnumerable<long[]> OutputShapes { get; }
+
     /// <summary>Runs the discriminator on a batch of images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
     /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
@@ -52,14 +55,16 @@ internal interface IDiscriminator
 }
 
 /// <summary>A discriminator's output for a batch of images.</summary>
-/// <param name="Trunk">The last feature maps before the logits, [rows, C, H, W], for all images.</param>
-/// <param name="ForRows">Returns the logits of selected images.</param>
-internal sealed record DiscriminatorOutput(Tensor Trunk, LogitsForRows ForRows);
+/// <param name="Trunk">The last feature maps before the logits, [rows, C, H, W], for all images. Null if the discriminator returns none.</param>
+/// <param name="ForRows">
+/// Judges selected images. Its argument gets a tensor with one row for each image of the batch, and returns the rows of the selected ones.
+/// </param>
+internal sealed record DiscriminatorOutput(Tensor? Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows);
 
-/// <summary>Returns the logits and last feature maps of selected images of a batch.</summary>
-/// <param name="select">Selects the images: gets a tensor with one row for each image of the batch, and returns the rows of the selected ones.</param>
-/// <returns>The logits, [rows] or one map for each image, and the selected rows of <see cref="DiscriminatorOutput.Trunk"/>.</returns>
-internal delegate (Tensor Logits, Tensor Trunk) LogitsForRows(Func<Tensor, Tensor> select);
+/// <summary>A discriminator's outputs for selected images.</summary>
+/// <param name="Logits">For each scale: [rows], or one map for each image.</param>
+/// <param name="Outputs">Everything that the discriminator returns, in its order. The user's losses can take these.</param>
+internal sealed record Judgement(IReadOnlyList<Tensor> Logits, Tensor? Trunk, IEnumerable<Tensor> Outputs);
 
 /// <summary>The networks of the class-conditional task and their tensors.</summary>
 internal sealed class ClassConditionalNetworks : IDisposable
@@ -79,12 +84,21 @@ internal sealed class ClassConditionalNetworks : IDisposable
             ? new ExportedGenerator(generator, model, dataset.ConditionShape, device)
             : new Generator(model, (int)dataset.ConditionShape[0]);
         Discriminator = model.Discriminator is { } discriminator
-            ? new ExportedDiscriminator(discriminator, model, dataset.ConditionShape, device, config.R1 > 0)
+            ? new ExportedDiscriminator(
+                discriminator,
+                model,
+                dataset.ConditionShape,
+                device,
+                config.HasPenalty
+            ).RequireFeatures(terms.NeedsTrunk(model))
             : new Discriminator(model, (int)dataset.ConditionShape[0]);
+        var shapes = LossInputs.Describe(config, dataset.ConditionShape, Discriminator.OutputShapes);
+        Losses = [.. config.Losses.Select(loss => ExportedLoss.Open(loss, shapes, device))];
         if (dataset is LabelledImages { Vectors: not null })
         {
-            (Generator as ExportedGenerator)?.Network.RequireVectors("generator");
-            (Discriminator as ExportedDiscriminator)?.Network.RequireVectors("discriminator");
+            (Generator as ExportedGenerator)?.Network.RequireVectors("trial.model.generator");
+            (Discriminator as ExportedDiscriminator)?.Network.RequireVectors("trial.model.discriminator");
+            Array.ForEach(Losses, loss => loss.Network.RequireVectors(loss.File.Field));
         }
 
         Encoder =
@@ -120,6 +134,8 @@ internal sealed class ClassConditionalNetworks : IDisposable
 
     public FeatureHeads Heads { get; }
 
+    public ExportedLoss[] Losses { get; }
+
     public FlatTensors GeneratorParameters { get; }
 
     public FlatTensors? GeneratorStatistics { get; }
@@ -153,6 +169,7 @@ internal sealed class ClassConditionalNetworks : IDisposable
 
     public void Dispose()
     {
+        Array.ForEach(Losses, loss => loss.Dispose());
         foreach (var tensors in State)
         {
             tensors.Dispose();

@@ -202,7 +202,7 @@ internal sealed class ClassConditionalTask : GanTask
                 [
                     .. all.Where(row => row.Number is SampleRow.Query or SampleRow.SecondCode),
                 ],
-                StreamPurpose.RealDropout or StreamPurpose.FakeDropout =>
+                StreamPurpose.RealDropout or StreamPurpose.FakeDropout or StreamPurpose.MixedDropout =>
                 [
                     .. all.Where(row => row.Number == SampleRow.Query),
                 ],
@@ -216,7 +216,7 @@ internal sealed class ClassConditionalTask : GanTask
     private int Time(int step, int batch) => checked((step * _config.DiscriminatorUpdates) + batch);
 
     /// <summary>Creates the inputs of a shard for one batch.</summary>
-    /// <returns>Latents of the shard, then conditions and real images of its slice of the batch, in host memory.</returns>
+    /// <returns>The inputs of <see cref="ShardTensors"/>, in host memory.</returns>
     private Tensor[] Fill(int step, int time, int shard)
     {
         var (samples, first) = (_latents.Samples, Grid.SliceOf(shard) * _latents.Samples);
@@ -237,7 +237,21 @@ internal sealed class ClassConditionalTask : GanTask
             );
         }
 
-        return [latents.Tensor, conditions.Tensor, images.Tensor];
+        if (_config.GradientPenalty == 0)
+        {
+            return [latents.Tensor, conditions.Tensor, images.Tensor];
+        }
+
+        var (shares, stream) = (
+            new HostTensor<float>(samples, 1, 1, 1),
+            new PhiloxStream(_config.Seed, StreamPurpose.Mixing)
+        );
+        for (var i = 0; i < samples; i++)
+        {
+            shares.Values[i] = (float)PhiloxStream.ToUniform(stream.Bits((uint)time, (uint)(first + i), 0, 0));
+        }
+
+        return [latents.Tensor, conditions.Tensor, images.Tensor, shares.Tensor];
     }
 
     private void ReleaseShards()

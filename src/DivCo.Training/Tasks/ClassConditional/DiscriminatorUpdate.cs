@@ -1,4 +1,6 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -15,9 +17,20 @@ internal sealed class DiscriminatorUpdate(
     Func<int, ShardTensors> shards
 ) : GanUpdate
 {
-    // Positions in the statistics. First come the two losses on real and on generated images, then the numbers of these images, then the R1 penalty.
+    // Positions in the statistics. First come the two losses on real and on generated images, then the numbers of these images, then the penalties.
     private const int Counts = 2,
         Slopes = 4;
+
+    private readonly OwnLosses _own = new(networks.Losses, "discriminator", config.BatchSize);
+
+    private readonly (string Name, double Weight)[] _penalties =
+    [
+        .. new[]
+        {
+            (Name: MetricNames.LossR1, Weight: config.R1 / 2),
+            (Name: MetricNames.LossGp, Weight: config.GradientPenalty),
+        }.Where(penalty => penalty.Weight > 0),
+    ];
 
     public override string LossName => "loss_d";
 
@@ -29,53 +42,66 @@ internal sealed class DiscriminatorUpdate(
 
     public override double LearningRateScale => config.Optimizer.DiscriminatorRate;
 
-    public override int StatisticsLength => config.R1 > 0 ? 5 : 4;
+    public override int StatisticsLength => Slopes + _penalties.Length + _own.Length;
 
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var fakes = tensors.Augment(tensors.Rows.DiscriminatorRows(tensors.Images.detach()), Judged);
+        var images = tensors.Images.detach();
+        var fakes = tensors.Augment(tensors.Rows.DiscriminatorRows(images), Judged);
         var reals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
-        var (realLogits, realStatistics) = Discriminate(
+        var (realCall, fakeCall) = (
             tensors.NewCall(StreamPurpose.RealDropout),
-            tensors.Augment(reals, rows => rows, real: true),
-            tensors.Conditions
+            tensors.NewCall(StreamPurpose.FakeDropout)
         );
-        var (fakeLogits, fakeStatistics) = Discriminate(
-            tensors.NewCall(StreamPurpose.FakeDropout),
-            fakes,
-            Judged(tensors.Conditions)
-        );
-        Tensor[] sums =
+        var real = Discriminate(realCall, tensors.Augment(reals, rows => rows, real: true), tensors.Conditions);
+        var fake = Discriminate(fakeCall, fakes, Judged(tensors.Conditions));
+        Tensor?[] sums =
         [
-            MultiScaleLoss.Sum(realLogits, adversarial.Real),
-            MultiScaleLoss.Sum(fakeLogits, adversarial.Fake),
-            Count(realLogits),
-            Count(fakeLogits),
+            MultiScaleLoss.Sum(real.Logits, adversarial.Real),
+            MultiScaleLoss.Sum(fake.Logits, adversarial.Fake),
+            Count(reals),
+            Count(fakes),
+            config.R1 > 0 ? GradientPenalty.Sum(real.Logits, reals) : null,
+            tensors.RealShares is { } shares ? PenalizeMixtures(tensors, tensors.Rows.Queries(images), shares) : null,
+            .. _own.Sums(tensors.ForLosses(images, fake, real))?.unbind() ?? [],
         ];
         return new ShardOutput(
-            stack(config.R1 > 0 ? [.. sums, GradientPenalty.Sum(realLogits, reals)] : sums),
+            stack([.. sums.OfType<Tensor>()]),
             Rows: null,
-            [.. new[] { realStatistics, fakeStatistics }.OfType<FlatTensors>()]
+            [.. new[] { realCall.Result, fakeCall.Result }.OfType<FlatTensors>()]
         );
 
         Tensor Judged(Tensor samples) => LatentRows.Repeat(samples, config.ExtraCode ? 2 : 1);
 
-        static Tensor Count(Tensor logits) => Layers.Number(logits, logits.shape[0]);
+        static Tensor Count(Tensor rows) => Layers.Number(rows, rows.shape[0]);
     }
 
     public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
     {
         var means = Layers.Mean(statistics.narrow(0, 0, Counts), statistics.narrow(0, Counts, Counts));
-        var loss = new LossTerm(LossName, 1, means.sum());
-        return config.R1 > 0
-            ? [loss, new LossTerm("loss_r1", config.R1 / 2, Layers.Mean(statistics[Slopes], statistics[Counts]))]
-            : [loss];
+        return
+        [
+            new(LossName, 1, means.sum()),
+            .. _penalties.Select(
+                (penalty, i) =>
+                    new LossTerm(penalty.Name, penalty.Weight, Layers.Mean(statistics[Slopes + i], statistics[Counts]))
+            ),
+            .. _own.Terms(statistics),
+        ];
     }
 
-    private (Tensor Logits, FlatTensors? Statistics) Discriminate(CallBuffers call, Tensor images, Tensor conditions)
+    /// <summary>Returns the sum of WGAN-GP's penalties. This call of the discriminator doesn't change its buffers.</summary>
+    private Tensor PenalizeMixtures(ShardTensors tensors, Tensor generated, Tensor shares)
     {
-        var output = networks.Discriminator.Forward(networks.DiscriminatorParameters.Leaves, call, images, conditions);
-        return (output.ForRows(rows => rows).Logits, call.Result);
+        var mixed = generated.to(shares.dtype).lerp(tensors.Reals, shares).requires_grad_();
+        var seen = tensors.Augment(mixed, rows => rows, real: true);
+        var judged = Discriminate(tensors.NewCall(StreamPurpose.MixedDropout), seen, tensors.Conditions);
+        return GradientPenalty.SumAroundOne(judged.Logits, mixed);
     }
+
+    private Judgement Discriminate(CallBuffers call, Tensor images, Tensor conditions) =>
+        networks
+            .Discriminator.Forward(networks.DiscriminatorParameters.Leaves, call, images, conditions)
+            .ForRows(rows => rows);
 }

@@ -57,30 +57,52 @@ internal sealed class ExportedGenerator(string file, ModelConfig model, long[] c
 }
 
 /// <summary>A discriminator exported from PyTorch. It computes logits for all rows of a call, since its layers can't be called separately.</summary>
-/// <param name="condition">Shape of one condition: [classes], or [C, H, W].</param>
-/// <exception cref="TrainingConfigException">The file isn't a discriminator for this task, or doesn't fit the trial. The message says why.</exception>
-internal sealed class ExportedDiscriminator(
-    string file,
-    ModelConfig model,
-    long[] condition,
-    ComputeDevice device,
-    bool isForR1
-) : IDiscriminator
+internal sealed class ExportedDiscriminator : IDiscriminator
 {
-    public ExportedNetwork Network { get; } =
-        ExportedNetwork.Open(
+    private readonly string _start;
+
+    /// <summary>Position of the features among the outputs. Null if there are none.</summary>
+    private readonly int? _features;
+
+    /// <param name="condition">Shape of one condition: [classes], or [C, H, W]. Empty if the task gives its discriminators none.</param>
+    /// <param name="name">Name of the network's field below <c>model</c>, and in checkpoints.</param>
+    /// <exception cref="TrainingConfigException">The file isn't a discriminator for this task, or doesn't fit the trial. The message says why.</exception>
+    public ExportedDiscriminator(
+        string file,
+        ModelConfig model,
+        long[] condition,
+        ComputeDevice device,
+        bool isForR1,
+        string name = "discriminator"
+    )
+    {
+        _start = $"trial.model.{name}: {Path.GetFileName(file)} cannot be trained:";
+        (string, long[])[] inputs =
+        [
+            ("images", model.ImageSize.Shape(model.Channels)),
+            (condition.Length == 1 ? "labels" : "inputs", condition),
+        ];
+        Network = ExportedNetwork.Open(
             file,
-            "discriminator",
+            name,
             model,
             device,
-            inputs:
-            [
-                ("images", model.ImageSize.Shape(model.Channels)),
-                (condition.Length == 1 ? "labels" : "inputs", condition),
-            ],
-            outputs: [("logits", null), ("features", null)],
+            condition is [] ? inputs[..1] : inputs,
+            outputs: null,
             isForR1
         );
+        var (roles, count) = (Network.Roles, Network.Outputs.Count);
+        _features = roles.Logits is null && count == 2 ? 1 : roles.Features;
+        var isNamed = roles.Logits is [_, ..] || (roles.Logits is null && count <= 2);
+        if (!isNamed || Network.Logits.Append(_features ?? 0).Any(output => output < 0 || output >= count))
+        {
+            throw new TrainingConfigException(
+                $"{_start} it returns {count} tensors, and doesn't say which are logits; pass logits to save_network, as docs/losses.md shows."
+            );
+        }
+    }
+
+    public ExportedNetwork Network { get; }
 
     public TensorLayout Parameters => Network.Parameters;
 
@@ -88,7 +110,19 @@ internal sealed class ExportedDiscriminator(
 
     public IReadOnlyList<DropoutLayer> Dropouts => Network.Dropouts;
 
-    public long[] TrunkShape => Network.FeatureShape(output: 1);
+    public long[] TrunkShape => _features is { } output ? Network.FeatureShape(output) : [0, 1, 1];
+
+    public IEnumerable<long[]> OutputShapes =>
+        Network.Outputs.Select(shape => shape[1..].Select(size => size!.Value).ToArray());
+
+    /// <summary>Checks that the network returns features if the trial needs them. Returns this discriminator.</summary>
+    /// <exception cref="TrainingConfigException">The features are missing.</exception>
+    public ExportedDiscriminator RequireFeatures(bool areNeeded) =>
+        _features is not null || !areNeeded
+            ? this
+            : throw new TrainingConfigException(
+                $"{_start} it returns no features, which the trial's objective needs; use objective: none or mode_seeking, or name the layer whose input they are, usually the last one: save_network(..., features=\"NAME\")."
+            );
 
     public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -97,9 +131,19 @@ internal sealed class ExportedDiscriminator(
         Tensor conditions
     )
     {
-        var outputs = Network.Call(parameters, statistics, images, conditions);
-        var (logits, trunk) = (outputs[0], outputs[1].reshape([-1, .. TrunkShape]));
-        return new DiscriminatorOutput(trunk, select => (select(logits), select(trunk)));
+        var outputs = Network.Call(
+            parameters,
+            statistics,
+            Network.TaskInputs.Count == 1 ? [images] : [images, conditions]
+        );
+        var trunk = _features is { } output ? outputs[output].reshape([-1, .. TrunkShape]) : null;
+        return new DiscriminatorOutput(trunk, select =>
+            new(
+                [.. Network.Logits.Select(i => select(outputs[i]))],
+                trunk is null ? null : select(trunk),
+                outputs.Select(select)
+            )
+        );
     }
 }
 

@@ -1,5 +1,6 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -25,6 +26,8 @@ internal sealed class GeneratorUpdate(
         Judged = 1,
         TargetDistance = 2;
 
+    private readonly OwnLosses _own = new(networks.Losses, "generator", config.BatchSize);
+
     private int Diversity => config.Paired is null ? 2 : 4;
 
     public override string LossName => "loss_g";
@@ -35,7 +38,7 @@ internal sealed class GeneratorUpdate(
     public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
         Torch.RunningStatistics.CreateList(networks.GeneratorStatistics, calls: 1);
 
-    public override int StatisticsLength => Diversity + terms.Length;
+    public override int StatisticsLength => Diversity + terms.Length + _own.Length;
 
     public override ContrastiveLoss? Contrast => terms.Contrast;
 
@@ -79,6 +82,7 @@ internal sealed class GeneratorUpdate(
                     ]
                 : [],
             .. terms.Losses(statistics.narrow(0, Diversity, terms.Length)),
+            .. _own.Terms(statistics),
         ];
 
     public override LossTerm? SliceTerm(Tensor statistics, Tensor rows)
@@ -90,17 +94,17 @@ internal sealed class GeneratorUpdate(
     private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
-        var (logits, judged) = output.ForRows(rows.DiscriminatorRows);
+        var judged = output.ForRows(rows.DiscriminatorRows);
         var adversarialSum = stack([
-            MultiScaleLoss.Sum(logits, adversarial.Generator),
-            Layers.Number(logits, logits.shape[0]),
+            MultiScaleLoss.Sum(judged.Logits, adversarial.Generator),
+            Layers.Number(tensors.Images, judged.Logits[0].shape[0]),
         ]);
         var codes = rows.DiscriminatorRows(tensors.Latents);
         var sums = terms.Sums(
             new ShardSamples(
                 codes,
                 code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
-                () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged), codes)
+                () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk!), codes)
             )
         );
         Tensor?[] parts =
@@ -108,13 +112,24 @@ internal sealed class GeneratorUpdate(
             adversarialSum,
             config.Paired is null ? null : Distance.SumAndCount(rows.Queries(tensors.Images), tensors.Reals),
             sums,
+            _own.Sums(tensors.ForLosses(tensors.Images, judged, _own.NeedsRealOutputs ? JudgeReals(tensors) : null)),
         ];
         return parts.OfType<Tensor>().ToArray() is [var only] ? only : cat([.. parts.OfType<Tensor>()]);
     }
 
+    private Judgement JudgeReals(ShardTensors tensors) =>
+        networks
+            .Discriminator.Forward(
+                networks.DiscriminatorParameters.Constants,
+                tensors.NewCall(StreamPurpose.RealDropout),
+                tensors.Augment(tensors.Reals, rows => rows, real: true),
+                tensors.Conditions
+            )
+            .ForRows(rows => rows);
+
     /// <summary>Returns the features that the contrastive term compares, [rows, C, H, W].</summary>
     private Tensor Compared(ShardTensors tensors, DiscriminatorOutput? output) =>
-        networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? output!.Trunk;
+        networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? output!.Trunk!;
 
     private Tensor Features(Tensor trunk)
     {

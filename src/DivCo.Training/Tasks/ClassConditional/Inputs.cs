@@ -18,7 +18,7 @@ internal sealed class ShardTensors : IDisposable
     private Tensor? _images;
     private FlatTensors? _generatorStatistics;
 
-    /// <param name="inputs">Latents, conditions and real images, in this order.</param>
+    /// <param name="inputs">Latents, conditions, real images and, for WGAN-GP, <see cref="RealShares"/>.</param>
     /// <param name="augmentation">Null if the trial doesn't augment images.</param>
     /// <param name="masks">Draws the dropout masks for one call of a network.</param>
     public ShardTensors(
@@ -31,7 +31,7 @@ internal sealed class ShardTensors : IDisposable
     {
         (_networks, Rows, _augmentation, _masks) = (networks, rows, augmentation, masks);
         var typed = Array.ConvertAll(inputs, input => input.to(networks.Type).DetachFromDisposeScope());
-        (Latents, Conditions, Reals) = (typed[0], typed[1], typed[2]);
+        (Latents, Conditions, Reals, RealShares) = (typed[0], typed[1], typed[2], typed.ElementAtOrDefault(3));
     }
 
     /// <summary>The order of latents and images.</summary>
@@ -45,6 +45,9 @@ internal sealed class ShardTensors : IDisposable
 
     /// <summary>The real images, [samples, C, H, W].</summary>
     public Tensor Reals { get; }
+
+    /// <summary>The share of the real image in each mixture for WGAN-GP, [samples, 1, 1, 1]. Null without that penalty.</summary>
+    public Tensor? RealShares { get; }
 
     /// <summary>Mean and variance of the generator's batch norm layers in the call that generated <see cref="Images"/>.</summary>
     public FlatTensors? GeneratorStatistics
@@ -70,6 +73,16 @@ internal sealed class ShardTensors : IDisposable
     /// <inheritdoc cref="ShardAugmentation"/>
     public Tensor Augment(Tensor images, Func<Tensor, Tensor> spread, bool real = false) =>
         _augmentation?.Invoke(images, real, spread) ?? images;
+
+    /// <summary>Returns the inputs of the user's losses: those of the queries.</summary>
+    /// <param name="images">All generated images.</param>
+    /// <param name="real">Null if no loss needs it.</param>
+    public LossInputs<Tensor> ForLosses(Tensor images, Judgement generated, Judgement? real) =>
+        new(Rows.Queries(images), Reals, Conditions, Rows.Queries(Latents))
+        {
+            GeneratedOutputs = generated.Outputs.Select(Rows.Queries),
+            RealOutputs = real?.Outputs ?? [],
+        };
 
     /// <summary>Creates the statistics buffers and dropout masks for a call of the discriminator.</summary>
     /// <param name="purpose">Distinguishes the call from the shard's other calls.</param>
@@ -131,5 +144,6 @@ internal sealed class ShardTensors : IDisposable
         Latents.Dispose();
         Conditions.Dispose();
         Reals.Dispose();
+        RealShares?.Dispose();
     }
 }

@@ -9,8 +9,8 @@ namespace DivCo.Training.Tasks.ClassConditional;
 public static class TrialNetworkCheck
 {
     /// <summary>
-    /// Opens the exported networks of a trial, and compares their inputs and outputs with the trial's settings and data set. Then runs each on a
-    /// device, with the trial's precision and R1 penalty.
+    /// Opens the exported networks, losses and metrics of a trial, and compares their inputs and outputs with the trial's settings and
+    /// data set. Then runs each on a device, with the trial's precision and gradient penalties.
     /// </summary>
     /// <returns>Warnings about problems that may keep the networks from learning. Each starts with the name of the field.</returns>
     /// <exception cref="TrainingConfigException">A network or the data doesn't fit the trial. The message has a line for each error.</exception>
@@ -18,74 +18,103 @@ public static class TrialNetworkCheck
     /// <exception cref="System.Runtime.InteropServices.ExternalException">The device has failed, or is out of memory.</exception>
     public static IReadOnlyList<string> Run(TrainingConfig config, string? dataRoot, ComputeDevice? device = null)
     {
-        var (model, (condition, hasAttributes)) = (config.Model, DatasetCatalog.DescribeCondition(config, dataRoot));
-        var (hasOneRow, hasR1) = (config.BatchSize == config.DataShards, config.R1 > 0);
+        var model = config.Model;
+        var (condition, hasAttributes) = config.Unpaired is null
+            ? DatasetCatalog.DescribeCondition(config, dataRoot)
+            : (model.ImageSize.Shape(model.Channels), false);
+        var hasOneRow = config.BatchSize == config.DataShards;
         var place = (device ?? ComputeDevice.Cpu).WithPrecision(config.Precision);
         using var terms = new DiversityTerms(config);
         var hasOneLatent = terms.SecondCode == SecondCode.None && (terms.Contrast is null || config.ContrastEvery > 1);
-        var errors = new List<string>();
-        Check(
+        List<string> errors = [],
+            warnings = [];
+        CheckNetwork(
             "generator",
             model.Generator,
             file => new ExportedGenerator(file, model, condition, place).Network,
             hasOneRow && hasOneLatent
         );
-        Check("encoder", model.Encoder, file => new ExportedEncoder(file, model, place).Network, getsOneRow: false);
-        var sigmoid = Check(
-            "discriminator",
-            model.Discriminator,
-            file => new ExportedDiscriminator(file, model, condition, place, hasR1).Network,
-            hasOneRow
-        )?.LastSigmoid;
-        if (errors.Count > 0)
+        CheckNetwork(
+            "encoder",
+            model.Encoder,
+            file => new ExportedEncoder(file, model, place).Network,
+            getsOneRow: false
+        );
+        var outputs =
+            model.Discriminator is null && config.Task == Rules.Tasks.ClassConditional
+                ? new Discriminator(model, (int)condition[0]).OutputShapes
+                : null;
+        CheckNetwork("discriminator", model.Discriminator, OpenDiscriminator, hasOneRow);
+
+        // If the discriminator can't be opened, it's unknown what the losses would get.
+        foreach (var file in model.Discriminator is null || outputs is not null ? config.Losses : [])
         {
-            throw new TrainingConfigException(string.Join('\n', errors));
+            CheckLoss(file, LossInputs.Describe(config, condition, outputs), isMetric: false);
         }
 
-        if (sigmoid is null || config.Adversarial == AdversarialForm.Lsgan)
+        foreach (var file in config.Metrics)
         {
-            return [];
+            CheckLoss(file, LossInputs.Describe(config, condition), isMetric: true);
         }
 
-        var loss = config.Adversarial == AdversarialForm.Bce ? "bce" : "hinge";
-        return
-        [
-            $"trial.model.discriminator: {Path.GetFileName(model.Discriminator)} ends in a sigmoid, {sigmoid}; remove the sigmoid and export the network again. With adversarial: {loss}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0",
-        ];
+        return errors.Count == 0 ? warnings : throw new TrainingConfigException(string.Join('\n', errors));
 
-        ExportedNetwork? Check(string name, string? file, Func<string, ExportedNetwork> open, bool getsOneRow)
+        ExportedNetwork OpenDiscriminator(string file)
         {
-            if (file is null)
+            var discriminator = new ExportedDiscriminator(file, model, condition, place, config.HasPenalty);
+            var start = $"trial.model.discriminator: {Path.GetFileName(file)}";
+            outputs = discriminator.OutputShapes;
+            if (discriminator.Network.LastSigmoid is { } sigmoid && config.Adversarial != AdversarialForm.Lsgan)
             {
-                return null;
+                warnings.Add(
+                    $"{start} ends in a sigmoid, {sigmoid}; remove the sigmoid and export the network again. With adversarial: {config.Adversarial.ToString().ToLowerInvariant()}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0"
+                );
             }
 
-            try
+            if (discriminator.Network.IgnoresCondition && condition is [> 1] && config.Losses.Count == 0)
             {
-                var network = open(file);
-                if (hasAttributes)
-                {
-                    network.RequireVectors(name);
-                }
+                warnings.Add(
+                    $"{start} takes no labels, so nothing ties images to their classes; give it the labels, or add a class loss as docs/losses.md shows"
+                );
+            }
 
+            return discriminator.RequireFeatures(terms.NeedsTrunk(model)).Network;
+        }
+
+        void CheckNetwork(string name, string? file, Func<string, ExportedNetwork> open, bool getsOneRow) =>
+            Check($"trial.model.{name}", file, () =>
+            {
+                var network = open(file!);
                 if (getsOneRow)
                 {
-                    NetworkCheck.RunOneRow(file);
+                    NetworkCheck.RunOneRow(file!);
                 }
 
-                NetworkCheck.RunLikeTraining(network, place, withR1: hasR1 && name == "discriminator");
+                NetworkCheck.RunLikeTraining(network, place, withR1: config.HasPenalty && name == "discriminator");
                 return network;
+            });
+
+        void CheckLoss(LossFile file, LossInputs<long[]> shapes, bool isMetric) => Check(file.Field, file.Path, () =>
+            {
+                TorchRuntime.EnterThread();
+                using var loss = ExportedLoss.Open(file, shapes, place);
+                NetworkCheck.RunLoss(loss, place, isMetric);
+                return loss.Network;
+            });
+
+        void Check(string field, string? file, Func<ExportedNetwork> run)
+        {
+            try
+            {
+                if (file is not null && ExportedNetwork.Explain(field, file, run) is var network && hasAttributes)
+                {
+                    network.RequireVectors(field);
+                }
             }
             catch (TrainingConfigException e)
             {
                 errors.Add(e.Message);
             }
-            catch (ExportedNetworkException e)
-            {
-                errors.Add($"trial.model.{name}: {Path.GetFileName(file)} cannot be trained: {e.Message}.");
-            }
-
-            return null;
         }
     }
 }

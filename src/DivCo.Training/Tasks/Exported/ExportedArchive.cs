@@ -22,6 +22,7 @@ internal sealed class ExportedArchive
 
     private const long MaxJsonBytes = 64L << 20;
     private const int Schema = 8;
+    private const string RolesEntry = "extra/divco.json";
     private const string Remedy =
         "save the network with torch.export.save of PyTorch 2.10 or newer, as docs/networks.md shows";
 
@@ -67,6 +68,7 @@ internal sealed class ExportedArchive
             );
         }
 
+        Roles = _entries.ContainsKey(RolesEntry) ? Json<ExportedRoles>(RolesEntry) : new();
         var name = Path.GetFileNameWithoutExtension(model[0]);
         Tensors = Read($"data/weights/{name}_weights_config.json", "data/weights/");
         Constants = Read($"data/constants/{name}_constants_config.json", "data/constants/");
@@ -81,6 +83,8 @@ internal sealed class ExportedArchive
     }
 
     public ExportedProgram Program { get; }
+
+    public ExportedRoles Roles { get; }
 
     /// <summary>Parameters and buffers by their names in the module.</summary>
     public IReadOnlyDictionary<string, ExportedTensor> Tensors { get; }

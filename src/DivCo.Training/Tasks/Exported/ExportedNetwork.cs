@@ -49,7 +49,7 @@ internal sealed class ExportedNetwork
         bool isForR1 = false
     )
     {
-        _graph = archive.Program.GraphModule.Graph;
+        (_graph, Roles) = (archive.Program.GraphModule.Graph, archive.Roles);
         var specs = archive.Program.GraphModule.Signature.InputSpecs;
         if (
             specs.Count != _graph.Inputs.Count
@@ -89,7 +89,7 @@ internal sealed class ExportedNetwork
         var input = 0;
         _arguments = [.. specs.Select(spec => ArgumentOf(spec))];
         (Parameters, Buffers) = (new TensorLayout(parameters), new TensorLayout(buffers));
-        if (parameters.Count == 0)
+        if (parameters.Count == 0 && !IsLoss)
         {
             throw new ExportedNetworkException(
                 "none of its parameters requires gradients; call module.requires_grad_() before the export, even for an encoder, which is never trained"
@@ -97,7 +97,10 @@ internal sealed class ExportedNetwork
         }
 
         TorchScript = TorchScriptWriter.Write(_graph, isForGpus ?? !device.IsCpu, isForR1);
-        if (!TorchScriptWriter.Uses(TorchScript, specs.ToList().FindIndex(spec => spec.UserInput is not null)))
+        if (
+            !IsLoss
+            && !TorchScriptWriter.Uses(TorchScript, specs.ToList().FindIndex(spec => spec.UserInput is not null))
+        )
         {
             throw new ExportedNetworkException(
                 "it doesn't use its first input; torch.export merges inputs that are the same tensor, so export it with a separate tensor for each input"
@@ -170,13 +173,25 @@ internal sealed class ExportedNetwork
     /// <summary>The dropout layers. A training call needs a mask for each.</summary>
     public IReadOnlyList<DropoutLayer> Dropouts { get; }
 
-    /// <summary>
-    /// The layer and the source line of the sigmoid that the first output comes from. Null if the first output isn't the result of a sigmoid.
-    /// </summary>
-    public string? LastSigmoid => TorchScriptWriter.FindSigmoid(_graph, _graph.Outputs[0]);
+    public ExportedRoles Roles { get; }
 
-    /// <summary>The inputs that the task provides, with the shape of one row of each. Empty unless <see cref="Open"/> made this network.</summary>
-    public IReadOnlyList<(string Name, long[] Shape)> TaskInputs { get; private init; } = [];
+    /// <summary>True if the file has a loss or a metric. These need no parameters, and are never trained.</summary>
+    public bool IsLoss => Roles.Inputs is not null;
+
+    /// <summary>The positions of a discriminator's logits among its outputs.</summary>
+    public IReadOnlyList<int> Logits => Roles.Logits ?? [0];
+
+    /// <summary>The layer and the source line of a sigmoid that logits come from. Null if there is none.</summary>
+    public string? LastSigmoid =>
+        Logits
+            .Select(output => TorchScriptWriter.FindSigmoid(_graph, _graph.Outputs[output]))
+            .FirstOrDefault(layer => layer is not null);
+
+    /// <summary>The inputs that the task provides, with the shape of one row of each. Empty before <see cref="Fit"/>.</summary>
+    public IReadOnlyList<(string Name, long[] Shape)> TaskInputs { get; private set; } = [];
+
+    /// <summary>True if the network is a discriminator that takes images alone.</summary>
+    public bool IgnoresCondition => _form == InputForm.FirstOnly;
 
     public TensorLayout Parameters { get; }
 
@@ -204,7 +219,9 @@ internal sealed class ExportedNetwork
     /// <param name="name">Name of the config field with the path of the file. The network has the same name in checkpoints.</param>
     /// <param name="model">Its <see cref="ModelConfig.AreDrawn"/> determines the initial values of the parameters.</param>
     /// <param name="inputs">The inputs that the task provides, with the shape of one row of each.</param>
-    /// <param name="outputs">The outputs that the task needs, with the shape of one row of each. A null shape allows any shape.</param>
+    /// <param name="outputs">
+    /// The outputs that the task needs, with the shape of one row of each. A null shape allows any fixed shape. Null for any number of these.
+    /// </param>
     /// <exception cref="TrainingConfigException">The network can't be used. The message names the field, the problem and what to do.</exception>
     public static ExportedNetwork Open(
         string file,
@@ -212,36 +229,46 @@ internal sealed class ExportedNetwork
         ModelConfig model,
         ComputeDevice device,
         (string Name, long[] Shape)[] inputs,
-        (string Name, long[]? Shape)[] outputs,
+        (string Name, long[]? Shape)[]? outputs,
         bool isForR1 = false
-    )
+    ) =>
+        Explain($"trial.model.{name}", file, () =>
+            new ExportedNetwork(ExportedArchive.Read(file), name, device, model.AreDrawn, isForR1: isForR1)
+                is { IsLoss: false } network
+                ? network.Fit(inputs, outputs)
+                : throw new ExportedNetworkException("it was written by save_loss; save networks with save_network")
+        );
+
+    /// <summary>Runs code that opens or tries a file, and adds the field and the file's name to its errors.</summary>
+    /// <inheritdoc cref="Open" path="/exception"/>
+    public static T Explain<T>(string field, string file, Func<T> open)
     {
         try
         {
-            var network = new ExportedNetwork(
-                ExportedArchive.Read(file),
-                name,
-                device,
-                model.AreDrawn,
-                isForR1: isForR1
-            )
-            {
-                TaskInputs = inputs,
-            };
-            var faults = new NetworkFaults();
-            faults.Try(() => network._form = InputForm.Find(network.Inputs, inputs));
-            faults.Try(() => Compare(network.Outputs, outputs));
-            faults.ThrowIfAny();
-            return network;
+            return open();
         }
         catch (Exception e) when (e is ExportedNetworkException or IOException or UnauthorizedAccessException)
         {
-            var start = $"trial.model.{name}: {Path.GetFileName(file)} cannot be trained:";
+            var start = $"{field}: {Path.GetFileName(file)} cannot be trained:";
             throw new TrainingConfigException(
                 string.Join('\n', e.Message.Split('\n').Select(line => $"{start} {line}.")),
                 e
             );
         }
+    }
+
+    /// <summary>Prepares the network for the inputs of a task, and checks its outputs. Returns this network.</summary>
+    /// <inheritdoc cref="Open" path="/param"/>
+    public ExportedNetwork Fit((string Name, long[] Shape)[] inputs, (string Name, long[]? Shape)[]? outputs)
+    {
+        TaskInputs = inputs;
+        var faults = new NetworkFaults();
+        faults.Try(() => _form = InputForm.Find(Inputs, inputs));
+        faults.Try(() =>
+            Compare(Outputs, outputs ?? [.. Outputs.Select((_, i) => ($"output {i + 1}", (long[]?)null))])
+        );
+        faults.ThrowIfAny();
+        return this;
     }
 
     /// <summary>
@@ -273,14 +300,14 @@ internal sealed class ExportedNetwork
     }
 
     /// <summary>Checks that the network sees whole vectors of attributes. One that takes class numbers would only see the largest attribute.</summary>
-    /// <param name="name">The network's field below <c>model</c>.</param>
+    /// <param name="field">The field that names the file.</param>
     /// <exception cref="TrainingConfigException">The network takes class numbers.</exception>
-    public void RequireVectors(string name)
+    public void RequireVectors(string field)
     {
         if (_takesClassNumbers)
         {
             throw new TrainingConfigException(
-                $"trial.model.{name}: the network takes class numbers, but the images have attributes; make it take floats [rows, attributes], for example with nn.Linear instead of nn.Embedding."
+                $"{field}: the network takes class numbers, but the images have attributes; make it take floats [rows, attributes], for example with nn.Linear instead of nn.Embedding."
             );
         }
     }

@@ -13,6 +13,9 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
 
     public static InputForm AsGiven { get; } = new(inputs => inputs);
 
+    /// <summary>The form of a discriminator that takes no condition.</summary>
+    public static InputForm FirstOnly { get; } = new(inputs => [inputs[0]]);
+
     /// <summary>Finds the conversion between the inputs of a task and those of a network.</summary>
     /// <param name="taken">The shape of each input of the network. Null stands for a size that can vary, such as the number of rows.</param>
     /// <param name="given">Name and shape of each input that the task provides. The shape is that of a single row.</param>
@@ -23,6 +26,13 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
         return InOrder(shapes, sizes)
             ?? Reversed(shapes, sizes)
             ?? Joined(shapes, sizes)
+            ?? (
+                given is [("images", var images), _]
+                && shapes is [{ Length: Image } only]
+                && Single(only, images) is not null
+                    ? FirstOnly
+                    : null
+            )
             ?? throw Mismatch(shapes, given);
     }
 

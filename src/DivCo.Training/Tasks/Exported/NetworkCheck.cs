@@ -102,7 +102,7 @@ public static class NetworkCheck
             string?[] fixes =
             [
                 "use other operators there",
-                withR1 ? "set r1: 0" : null,
+                withR1 ? "set r1: 0 and gradient_penalty: 0" : null,
                 isBf16 ? "use precision: float32" : null,
                 device.IsCpu || withR1 ? null : "train on CPUs (--devices cpu)",
             ];
@@ -134,7 +134,11 @@ public static class NetworkCheck
                         [inputs[0].to(type).clone(), .. inputs[1..]]
                     );
                     terms.AddRange(outputs.Select(output => output.to(float64).sum()));
-                    terms.AddRange(withR1 && type == float32 ? [GradientPenalty.Sum(outputs[0], images!)] : []);
+                    terms.AddRange(
+                        withR1 && type == float32
+                            ? [GradientPenalty.Sum([.. network.Logits.Select(i => outputs[i])], images!)]
+                            : []
+                    );
                 }
             }
 
@@ -145,15 +149,60 @@ public static class NetworkCheck
         }
     }
 
-    private static void Run(ExportedNetwork network, bool isOutline, params int[] counts)
+    /// <summary>Runs a loss or a metric that passed <see cref="Run(string, bool)"/> on a device. A loss must give its networks a gradient.</summary>
+    /// <inheritdoc cref="RunLikeTraining" path="/exception"/>
+    internal static void RunLoss(ExportedLoss loss, ComputeDevice device, bool isMetric)
     {
-        if (network.Outputs.Count > 2)
+        var network = loss.Network;
+        using var scope = NewDisposeScope();
+        var inputs = network
+            .TaskInputs.DistinctBy(input => input.Name)
+            .ToDictionary(
+                input => input.Name,
+                input => CreateInput([_rows[0], .. input.Shape], device).abs().requires_grad_(!isMetric)
+            );
+        try
+        {
+            Tensor sum;
+            using (isMetric ? null : device.Forward())
+            {
+                sum = loss.Sum(inputs);
+            }
+
+            using var _ = device.Backward();
+            if (sum.requires_grad)
+            {
+                autograd.backward(sum);
+            }
+        }
+        catch (ExternalException e) when (TorchError.MustRepeat(e))
         {
             throw new ExportedNetworkException(
-                $"it returns {network.Outputs.Count} tensors; a generator returns images, a discriminator returns logits and features, an encoder returns features"
+                $"{network.FindLayer(e)} fails on {device}: {Quote(e).TrimEnd('.')}; use other operators there",
+                e
             );
         }
 
+        // The generator learns through the inputs that start with "generated", and the discriminator through its outputs.
+        foreach (var (trained, part) in new[] { ("generator", "generated"), ("discriminator", "_outputs") })
+        {
+            var isTrained = !isMetric && (network.Roles.Update == trained || network.Roles.Update == "both");
+            if (
+                isTrained
+                && !inputs.Any(input =>
+                    input.Key.Contains(part, StringComparison.Ordinal) && input.Value.grad is not null
+                )
+            )
+            {
+                throw new ExportedNetworkException(
+                    $"it gives the {trained} no gradient; compute it from that network's outputs without detach(), change its attribute update, or list it under metrics"
+                );
+            }
+        }
+    }
+
+    private static void Run(ExportedNetwork network, bool isOutline, params int[] counts)
+    {
         foreach (var rows in counts)
         {
             try
@@ -208,6 +257,9 @@ public static class NetworkCheck
                 CreateInput([rows, .. shape.Skip(1).Select(size => size ?? (shape.Length == 2 ? 1 : UnknownSide))])
             ),
         ];
+
+        // Cross entropy, for example, refuses negative targets.
+        inputs = network.IsLoss ? Array.ConvertAll(inputs, input => input.abs()) : inputs;
         var outputs = CallWithoutWrites(network, parameters, statistics, inputs);
         if (
             !isOutline
@@ -258,16 +310,9 @@ public static class NetworkCheck
             }
         }
 
-        if (inputs.Length > 1 && outputs is [{ shape: not [_, _, >= SmallestImage, _] }])
-        {
-            throw new ExportedNetworkException(
-                "it returns one tensor, which isn't an image; a discriminator must return logits and features, even with objective: none; features are the activations by which the contrastive term compares images; to use the input of its last layer, name that layer: save_network(..., features=\"NAME\")"
-            );
-        }
-
         if (
             inputs.Length > 1
-            && outputs is [var images]
+            && outputs is [{ shape: [_, _, >= SmallestImage, _] } images]
             && ComputeDevice.Read<float>(images.abs().max())[0] is > 1.001f and var largest
         )
         {
@@ -277,12 +322,12 @@ public static class NetworkCheck
         }
 
         Tensor[] leaves = [.. parameters.Leaves.Values];
-        if (outputs[0].requires_grad)
+        if (!network.IsLoss && outputs[0].requires_grad)
         {
             autograd.backward(outputs[0].sum(), inputs: leaves);
         }
 
-        if (Array.TrueForAll(leaves, leaf => leaf.grad is null))
+        if (!network.IsLoss && Array.TrueForAll(leaves, leaf => leaf.grad is null))
         {
             throw new ExportedNetworkException(
                 "no gradient reaches its parameters; export it without torch.no_grad() and detach()"

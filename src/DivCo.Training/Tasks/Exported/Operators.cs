@@ -31,6 +31,8 @@ internal static class Operators
         unfold unsqueeze upsample_bicubic2d upsample_bilinear2d upsample_linear1d upsample_nearest1d upsample_nearest2d upsample_nearest3d upsample_trilinear3d var
         var_mean vdot view view_as vstack where zero zeros zeros_like _to_copy _upsample_bicubic2d_aa _upsample_bilinear2d_aa _upsample_nearest_exact1d
         _upsample_nearest_exact2d _upsample_nearest_exact3d _weight_norm
+        binary_cross_entropy binary_cross_entropy_with_logits cosine_embedding_loss cross_entropy_loss huber_loss kl_div l1_loss margin_ranking_loss mse_loss
+        nll_loss_nd smooth_l1_loss triplet_margin_loss xlogy
         """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
     );
 

@@ -1,6 +1,7 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -19,6 +20,7 @@ internal sealed class PairedTask : GanTask
     private readonly ShardLatents _latents;
     private readonly ShardBatch _batch;
     private readonly DiversityTerms _terms;
+    private readonly ExportedLoss[] _losses;
 
     /// <exception cref="TrainingConfigException">The data set has fewer pairs than a step needs.</exception>
     public PairedTask(TrainingConfig config, ImagePairs pairs, ComputeDevice device)
@@ -27,10 +29,15 @@ internal sealed class PairedTask : GanTask
         _terms = new DiversityTerms(config);
         (_config, _pairs) = (config, pairs);
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
+        var shapes = LossInputs.Describe(config, pairs.ImageSize.Shape(pairs.InputChannels));
+        _losses = [.. config.Losses.Select(loss => ExportedLoss.Open(loss, shapes, device))];
         _networks = new PairedNetworks(config, device);
         _latents = new ShardLatents(config, Grid, _terms.Contrast is not null, _terms.SecondCode);
         _batch = new ShardBatch(config, _networks, pairs, _latents, Grid, Inputs);
-        Updates = [new PairedUpdate(config, _networks, _batch, _terms)];
+        Updates =
+        [
+            new PairedUpdate(config, _networks, _batch, _terms, new OwnLosses(_losses, "generator", config.BatchSize)),
+        ];
     }
 
     public override ShardGrid Grid { get; }
@@ -91,6 +98,7 @@ internal sealed class PairedTask : GanTask
     {
         Inputs.Dispose();
         _terms.Dispose();
+        Array.ForEach(_losses, loss => loss.Dispose());
         _networks.Dispose();
     }
 }

@@ -1,5 +1,6 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -15,7 +16,8 @@ internal sealed class PairedUpdate(
     TrainingConfig config,
     PairedNetworks networks,
     ShardBatch batch,
-    DiversityTerms terms
+    DiversityTerms terms,
+    OwnLosses own
 ) : GanUpdate
 {
     private const string DiscriminatorLoss = "loss_d";
@@ -25,7 +27,7 @@ internal sealed class PairedUpdate(
 
     public override IReadOnlyList<FlatTensors> Trained => networks.State;
 
-    public override int StatisticsLength => ShardSums.Length + terms.Length;
+    public override int StatisticsLength => ShardSums.Length + terms.Length + own.Length;
 
     public override ContrastiveLoss? Contrast => terms.Contrast;
 
@@ -62,6 +64,14 @@ internal sealed class PairedUpdate(
             sums.IsEmpty && !terms.EstimatesLatents ? null
             : diversity is null ? sums.ToVector(images.Codes)
             : cat([sums.ToVector(images.Codes), diversity]);
+        if (statistics is not null && own.Length > 0)
+        {
+            statistics = cat([
+                statistics,
+                order.HoldsQueries ? own.Sums(images.ForLosses())! : statistics.new_zeros([own.Length], float64),
+            ]);
+        }
+
         return new ShardOutput(statistics?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
 
         (Tensor Images, Tensor Latents) Code(int code) =>
@@ -93,7 +103,12 @@ internal sealed class PairedUpdate(
             losses.Add(new("loss_kl", config.Paired!.LambdaKl, means[(int)Quantity.Divergence]));
         }
 
-        return [.. losses, .. terms.Losses(statistics.narrow(0, ShardSums.Length, terms.Length))];
+        return
+        [
+            .. losses,
+            .. terms.Losses(statistics.narrow(0, ShardSums.Length, terms.Length)),
+            .. own.Terms(statistics),
+        ];
 
         Tensor Sum(Quantity first, Quantity ofSecondDiscriminator) =>
             networks.RandomDiscriminator is null

@@ -47,3 +47,15 @@ def use_masks(network, masks):
     for layer in network.modules():
         if isinstance(layer, torch.nn.Dropout):
             layer.forward = lambda x: x * waiting.pop(0)
+
+
+def settle(network):
+    """Repeats the power iteration of each spectral norm until it has converged, as it has in a running training. Returns the network.
+
+    PyTorch keeps one iteration for each call of a network, and we keep one for each update.
+    """
+    with torch.no_grad():
+        for layer in network.modules():
+            for _ in range(2000 if torch.nn.utils.parametrize.is_parametrized(layer) else 0):
+                layer.weight
+    return network

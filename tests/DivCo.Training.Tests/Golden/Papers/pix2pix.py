@@ -38,7 +38,7 @@ def create(width=4):
 def export(generator, discriminator):
     from divco.networks import save_network
     save_network(generator, (torch.randn(4, 1, 32, 32),), "generator.pt2")
-    save_network(discriminator, (torch.randn(4, 2, 32, 32),), "discriminator.pt2", features="8")
+    save_network(discriminator, (torch.randn(4, 2, 32, 32),), "discriminator.pt2")
 
 
 def step(inputs, generator, discriminator):

@@ -30,15 +30,6 @@ public sealed class BadNetworkTests
         }
     }
 
-    [Fact]
-    public void A_discriminator_without_features_is_told_how_to_add_them()
-    {
-        var refusal = Assert.Throws<ExportedNetworkException>(() =>
-            NetworkCheck.Run(ExportedNetworks.PathOf("logits.pt2"))
-        );
-        Assert.Contains("save_network", refusal.Message, StringComparison.Ordinal);
-    }
-
     [Theory]
     [InlineData(
         "torch.ops.aten.tanh.default",
