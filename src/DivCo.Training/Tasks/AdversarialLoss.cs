@@ -31,7 +31,7 @@ internal static class GradientPenalty
     private static Tensor SquaredSlope(IReadOnlyList<Tensor> logits, Tensor images)
     {
         var sum = logits.Select(scale => scale.sum()).Aggregate(Layers.Add);
-        autograd.backward(sum, retain_graph: true, create_graph: true, inputs: [images]);
+        LibTorch.OnThisThread(() => autograd.backward(sum, retain_graph: true, create_graph: true, inputs: [images]));
         var slope = images.grad!.to(float64);
         images.grad = null; // Breaks a reference cycle: the gradient's graph refers to the images.
         return slope * slope;

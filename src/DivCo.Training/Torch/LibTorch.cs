@@ -93,6 +93,37 @@ internal static unsafe class LibTorch
             "a copy"
         );
 
+    /// <summary>
+    /// Runs a backward pass on this thread, like <c>torch.autograd.set_multithreading_enabled(False)</c>. A pass that builds a graph needs this on GPUs.
+    /// Autograd orders nodes by a counter of the thread that made them, so nodes from two threads would add their gradients in a varying order.
+    /// </summary>
+    /// <remarks>Gradients must be enabled.</remarks>
+    public static void OnThisThread(Action backward)
+    {
+        // The flag has no exported setter. It's in the same byte of c10::AutogradState as the flag of no_grad, whose place depends on the version.
+        const byte Multithreading = 1 << 3;
+        var state = new Span<byte>(
+            ((delegate* unmanaged<void*>)Symbol("_ZN3c1013AutogradState13get_tls_stateEv"))(),
+            32
+        );
+        var before = state.ToArray();
+        int place;
+        using (no_grad())
+        {
+            place = state.CommonPrefixLength(before);
+        }
+
+        state[place] &= unchecked((byte)~Multithreading);
+        try
+        {
+            backward();
+        }
+        finally
+        {
+            state[place] = before[place];
+        }
+    }
+
     /// <summary>Returns the address of a tensor's first element, in the memory of its device.</summary>
     public static nint Pointer(Tensor tensor)
     {

@@ -35,10 +35,14 @@ public sealed class StepGraphTests : NullGpuTest
     public Task Graphs_give_the_same_checkpoints_and_losses_for_unpaired_images() =>
         Graphs_give_the_same_checkpoints_and_losses("unpaired");
 
+    /// <summary>Each run has new threads, but autograd keeps its thread for a GPU. That must not change the penalty's bits.</summary>
     [Fact]
     [Trait("speed", "long")]
-    public Task Graphs_give_the_same_checkpoints_with_own_losses_and_a_gradient_penalty() =>
-        Graphs_give_the_same_checkpoints_and_losses("own losses");
+    public async Task Own_losses_and_a_gradient_penalty_give_the_same_results_with_graphs_and_on_several_GPUs()
+    {
+        await Graphs_give_the_same_checkpoints_and_losses("own losses");
+        await One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results("own losses");
+    }
 
     /// <summary>Some ranks have only negatives, slices lie across processes, and the ranks disagree about graphs.</summary>
     [Fact]
@@ -55,7 +59,6 @@ public sealed class StepGraphTests : NullGpuTest
 
     [Theory]
     [InlineData("classes")]
-    [InlineData("own losses")]
     [InlineData("own networks")]
     [InlineData("paired")]
     [InlineData("unpaired")]
