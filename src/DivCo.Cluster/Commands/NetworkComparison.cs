@@ -24,9 +24,11 @@ internal static class NetworkComparison
     private const string Error = "error ",
         Warning = "warning ";
 
-    /// <summary>The fields that determine the shapes of networks.</summary>
+    /// <summary>The fields that determine the shapes of the networks' inputs.</summary>
     private static readonly string[] _deciding =
     [
+        "batch_size",
+        "contrast_every",
         "dataset.name",
         "dataset.path",
         "evaluation.features",
@@ -40,6 +42,8 @@ internal static class NetworkComparison
         "model.image_size",
         "model.input_channels",
         "model.latent_dim",
+        "negatives",
+        "shards.data",
     ];
 
     /// <summary>The fields that determine the kernels of networks. A kernel may fail only with a combination of them.</summary>
@@ -47,7 +51,7 @@ internal static class NetworkComparison
 
     /// <summary>Compares the networks in a child process. They must have passed <see cref="NetworkTest"/>.</summary>
     /// <param name="sweep">A complete spec that names networks by their paths.</param>
-    /// <param name="unusable">Networks to leave out.</param>
+    /// <param name="unusable">Networks that must not run.</param>
     /// <param name="devices">The networks run on the first of these devices.</param>
     /// <returns>The problems found, and the reason why the child process failed. The reason is null if it didn't.</returns>
     public static async Task<(IReadOnlyList<NetworkFinding> Found, string? Failure)> RunAsync(
@@ -143,30 +147,19 @@ internal static class NetworkComparison
         drawn.Values.Count > 0 ? [.. drawn.Values] : [Value.ForNumber(drawn.Min), Value.ForNumber(drawn.Max)];
 
     /// <param name="unusable">
-    /// Networks to leave out: those that failed their test, and those that the sweep names by a hash. Networks with a hash are already on a server,
+    /// Networks that must not run: those that failed their test, and those that the sweep names by a hash. Networks with a hash are already on a server,
     /// which checks them itself.
     /// </param>
     private static IEnumerable<NetworkFinding> Compare(TrialSpec trial, HashSet<string> unusable, ComputeDevice device)
     {
-        var here = trial.Clone();
-        foreach (var path in ParameterPath.In(trial).Where(path => unusable.Contains(ParameterPath.Get(trial, path))))
-        {
-            ParameterPath.Set(here, path, null);
-        }
-
-        if (here.Model.Discriminator != trial.Model.Discriminator)
-        {
-            here.Losses.Clear(); // they may take its outputs
-        }
-
         try
         {
             var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
-            var config = TrainingConfig.Parse(here, path => path);
+            var config = TrainingConfig.Parse(trial, path => path);
             return
             [
                 .. TrialNetworkCheck
-                    .Run(config, dataRoot, device)
+                    .Run(config, dataRoot, device, unusable)
                     .Select(remark => CreateFinding(remark, isError: false)),
             ];
         }

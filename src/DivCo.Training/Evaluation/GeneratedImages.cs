@@ -129,7 +129,7 @@ internal sealed class GeneratedImages(
             );
         }
 
-        return task.Generate(task.State, chunk.Condition, task.Device.Upload(latents)).contiguous();
+        return task.Generate(task.State, chunk.Condition, latents.Tensor).contiguous();
     }
 
     private float[] Project(ReadOnlySpan<float> images, int rows)

@@ -132,7 +132,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
             var given = input is null ? null : Upload(input);
             var generated = task.Device.Evaluate(() =>
-                task.Generate(task.State, condition, task.Device.Upload(call), given)
+                task.Generate(task.State, condition, call.Tensor, given)
             );
             var unpadded = generated.narrow(0, 0, taken).narrow(2, 0, height).narrow(3, 0, width);
             ComputeDevice.Read(unpadded, images.AsSpan(first * length, taken * length));
@@ -238,7 +238,7 @@ internal static class FixedSamples
             }
 
             var condition = conditions[row];
-            var whole = task.Device.Evaluate(() => task.Generate(state, condition, task.Device.Upload(latents)));
+            var whole = task.Device.Evaluate(() => task.Generate(state, condition, latents.Tensor));
             var size = Layers.SizeOf(whole);
             var generated = AreaResize.Apply(ComputeDevice.Read<float>(whole), size, SizeOf((int)whole.shape[1], size));
             images = images.Length > 0 ? images : new float[conditions.Count * generated.Length];

@@ -1,6 +1,7 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
+using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks;
@@ -14,6 +15,8 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
 {
     /// <summary>The largest number of rows in a sample picture.</summary>
     public const int LargestPicture = 10;
+
+    private static readonly Scalar _darkest = (-1).ToScalar();
 
     public ComputeDevice Device => device;
 
@@ -75,7 +78,7 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// <see cref="State"/>, or a copy of it with the same layouts. The method reads no other tensors, so a copy can be evaluated while training
     /// continues.
     /// </param>
-    /// <param name="latents">[latents, latent dim].</param>
+    /// <param name="latents">[latents, latent dim], in host memory.</param>
     /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="InputSides"/> for its size.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
     public abstract Tensor Generate(
@@ -97,21 +100,22 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
 
     /// <summary>
     /// Returns an image for each latent. Large images take several calls. If latents have no elements, all images are equal, so only one is generated.
+    /// A generator with a linear output may leave [-1, 1], so the images are clamped.
     /// </summary>
     protected static Tensor GenerateInCalls(ModelConfig model, Tensor latents, Func<Tensor, Tensor> generate)
     {
         var (rows, perCall) = (latents.shape[0], model.CountRowsPerCall((int)latents.shape[0]));
         if (latents.shape[1] == 0)
         {
-            return LatentRows.Repeat(generate(latents.narrow(0, 0, 1)), rows);
+            return LatentRows.Repeat(Call(latents.narrow(0, 0, 1)), rows);
         }
 
-        return perCall == rows ? generate(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
+        return perCall == rows ? Call(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
 
         Tensor Call(Tensor part)
         {
             using var scope = NewDisposeScope();
-            return generate(part).MoveToOuterDisposeScope();
+            return generate(part).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
         }
     }
 

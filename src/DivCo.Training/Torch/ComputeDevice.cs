@@ -199,7 +199,11 @@ public sealed class ComputeDevice(Device device, string hardwareClass)
     internal static void Read<T>(Tensor tensor, Span<T> destination)
         where T : unmanaged
     {
-        PrecisionScope.CountRead();
+        if (tensor.device_type != DeviceType.CPU)
+        {
+            PrecisionScope.CountRead();
+        }
+
         using var scope = NewDisposeScope();
         var host = tensor.detach().to(DeviceType.CPU).contiguous();
         LibTorch.Elements<T>(host).CopyTo(destination);

@@ -53,6 +53,7 @@ internal enum StreamPurpose : byte
     RealDropout = 61,
     FakeDropout = 62,
     JudgementDropout = 63,
+    EvaluationNoise = 64,
     Mixing = 70,
     MixedDropout = 71,
 }

@@ -32,7 +32,7 @@ Remove what can't be written like this, such as gradient clipping."""
 CHECKPOINTING = "Call the layers without torch.utils.checkpoint; to need less memory, raise shards.data."
 OWN_STATE = "Only tensor operations are saved. Keep what changes in a float32 buffer (register_buffer), and change it in place, with copy_() or +=."
 DATA = "Instead of .data, use detach() to read, and copy_() in a no_grad block to write. A straight-through estimator is f(x).detach() + (x - x.detach())."
-OWN_CHANCE = "The export would keep one draw forever. Use dropout layers, or a part of the latents."
+OWN_CHANCE = "The export would keep one draw forever. Use torch.randn, torch.rand or dropout layers."
 
 Difference = collections.namedtuple("Difference", "what advice")
 
@@ -52,7 +52,9 @@ def export(module, arguments, dynamic_shapes=None, file=None, roles=None):
         if file:
             torch.export.save(program, file, extra_files={"divco.json": json.dumps(roles)} if roles else None)
         warnings.simplefilter("ignore")                 # copying warns about PyTorch's own internals
-        return copy.deepcopy(program.module())
+        saved = copy.deepcopy(program.module(check_guards=False))
+        saved._forward_pre_hooks.clear()                # like the trainer, take any number of rows
+        return saved
 
 
 def try_out(module, arguments):
@@ -77,12 +79,13 @@ def explain_failure(network, arguments):
     return [*list(lines)[:MOST_LAYERS], DATA] if lines else []
 
 
-def check(network, arguments, program):
+def check(network, batches, program):
     """Returns two lists of messages: where the saved network trains differently, and where it may differ although it trained the same."""
-    difference, unsaved = _compare_training(network, arguments, program)
-    if difference:
-        found = list(itertools.islice(_blame(network, "", difference, _record_arguments(network, arguments)), MOST_LAYERS))
-        return [f"  {place}: {one.what}" for place, one in found] + list(dict.fromkeys(one.advice for _, one in found)), []
+    for arguments in batches:
+        difference, unsaved = _compare_training(network, arguments, program)
+        if difference:
+            found = list(itertools.islice(_blame(network, "", difference, _record_arguments(network, arguments)), MOST_LAYERS))
+            return [f"  {place}: {one.what}" for place, one in found] + list(dict.fromkeys(one.advice for _, one in found)), []
     doubts = []
     if unsaved:
         doubts.append(

@@ -6,10 +6,9 @@ import pathlib
 import warnings
 
 import torch
-from torch.export import Dim
-from torch.utils._pytree import tree_leaves, tree_map
+from torch.utils._pytree import tree_leaves
 
-from . import _parity
+from . import _parity, _rows
 
 
 class ExportError(ValueError):
@@ -56,15 +55,14 @@ def _find_roles(network, inputs, features, logits):
 
 def _save(module, inputs, file, roles):
     arguments, saved = (tuple(inputs), {}), io.BytesIO()
-    rows = Dim("rows", min=1)                           # allow any number of rows
     with torch.inference_mode(False), torch.enable_grad():
         try:
-            program = _parity.export(module, arguments, tree_map(lambda _: {0: rows}, arguments[0]), saved, roles)
+            program, batches = _rows.export(module, arguments, saved, roles)
         except RuntimeError as error:
             if causes := _parity.explain_failure(module, arguments):
                 raise ExportError("\n".join([f"{file} wasn't written, because torch.export failed:", *causes])) from error
             raise
-        differences, doubts = _parity.check(module, arguments, program)
+        differences, doubts = _parity.check(module, batches, program)
     if differences:
         raise ExportError("\n".join([f"{file} wasn't written, because it would train differently than in PyTorch:", *differences]))
     for doubt in doubts:

@@ -70,7 +70,8 @@ internal static class NetworkCheck
             );
         }
 
-        var violations = found.ToLookup(one => one.IsError, one => new Violation(one.Field, one.Message));
+        // The comparison repeats some errors of the tests.
+        var violations = found.DistinctBy(one => one.Message).ToLookup(one => one.IsError, one => new Violation(one.Field, one.Message));
         return file.With(violations[true], violations[false]);
     }
 

@@ -128,9 +128,8 @@ internal sealed class ClassConditionalTask : GanTask
         var generator = _networks.Generator;
         var parameters = state.Single(tensors => tensors.Layout == generator.Parameters);
         var statistics = state.SingleOrDefault(tensors => tensors.Layout == generator.Statistics);
-        var buffers = new CallBuffers(statistics, Result: null);
         return GenerateInCalls(_config.Model, latents, rows =>
-                generator.Forward(parameters.Constants, buffers, rows, LatentRows.Repeat(input, rows.shape[0]))
+                generator.Forward(parameters.Constants, new CallBuffers(statistics, Result: null, Latents: rows), Device.Upload(rows), LatentRows.Repeat(input, rows.shape[0]))
             )
             .MoveToOuterDisposeScope();
     }
@@ -185,7 +184,7 @@ internal sealed class ClassConditionalTask : GanTask
     /// <summary>Draws the dropout masks for one call of a network by a shard.</summary>
     /// <param name="purpose">Identifies the call, and thus the images for which masks are needed.</param>
     /// <returns>One mask for each layer. Null if there are no layers.</returns>
-    private Tensor[]? Masks(StreamPurpose purpose, IReadOnlyList<DropoutLayer> layers, int shard, int batch)
+    private Tensor[]? Masks(StreamPurpose purpose, IReadOnlyList<RandomLayer> layers, int shard, int batch)
     {
         if (layers.Count == 0)
         {

@@ -30,7 +30,7 @@ internal sealed class ExportedGenerator(string file, ModelConfig model, long[] c
 
     public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<DropoutLayer> Dropouts => Network.Dropouts;
+    public IReadOnlyList<RandomLayer> Dropouts => Network.Dropouts;
 
     public Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -108,7 +108,7 @@ internal sealed class ExportedDiscriminator : IDiscriminator
 
     public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<DropoutLayer> Dropouts => Network.Dropouts;
+    public IReadOnlyList<RandomLayer> Dropouts => Network.Dropouts;
 
     public long[] TrunkShape => _features is { } output ? Network.FeatureShape(output) : [0, 1, 1];
 

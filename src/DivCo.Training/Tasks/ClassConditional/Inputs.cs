@@ -14,7 +14,7 @@ internal sealed class ShardTensors : IDisposable
     private readonly ClassConditionalNetworks _networks;
     private readonly List<FlatTensors> _batchStatistics = [];
     private readonly ShardAugmentation? _augmentation;
-    private readonly Func<StreamPurpose, IReadOnlyList<DropoutLayer>, Tensor[]?> _masks;
+    private readonly Func<StreamPurpose, IReadOnlyList<RandomLayer>, Tensor[]?> _masks;
     private Tensor? _images;
     private FlatTensors? _generatorStatistics;
 
@@ -26,7 +26,7 @@ internal sealed class ShardTensors : IDisposable
         Tensor[] inputs,
         LatentRows rows,
         ShardAugmentation? augmentation,
-        Func<StreamPurpose, IReadOnlyList<DropoutLayer>, Tensor[]?> masks
+        Func<StreamPurpose, IReadOnlyList<RandomLayer>, Tensor[]?> masks
     )
     {
         (_networks, Rows, _augmentation, _masks) = (networks, rows, augmentation, masks);

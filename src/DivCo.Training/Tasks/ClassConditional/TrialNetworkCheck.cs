@@ -1,3 +1,4 @@
+using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
@@ -12,11 +13,12 @@ public static class TrialNetworkCheck
     /// Opens the exported networks, losses and metrics of a trial, and compares their inputs and outputs with the trial's settings and
     /// data set. Then runs each on a device, with the trial's precision and gradient penalties.
     /// </summary>
+    /// <param name="unusable">Files that have failed <see cref="NetworkCheck"/>, or aren't on this machine. They are never run.</param>
     /// <returns>Warnings about problems that may keep the networks from learning. Each starts with the name of the field.</returns>
     /// <exception cref="TrainingConfigException">A network or the data doesn't fit the trial. The message has a line for each error.</exception>
     /// <exception cref="DatasetException">The data set can't be opened on this machine.</exception>
     /// <exception cref="System.Runtime.InteropServices.ExternalException">The device has failed, or is out of memory.</exception>
-    public static IReadOnlyList<string> Run(TrainingConfig config, string? dataRoot, ComputeDevice? device = null)
+    public static IReadOnlyList<string> Run(TrainingConfig config, string? dataRoot, ComputeDevice? device = null, HashSet<string>? unusable = null)
     {
         var model = config.Model;
         var (condition, hasAttributes) = config.Unpaired is null
@@ -64,13 +66,6 @@ public static class TrialNetworkCheck
             var discriminator = new ExportedDiscriminator(file, model, condition, place, config.HasPenalty);
             var start = $"trial.model.discriminator: {Path.GetFileName(file)}";
             outputs = discriminator.OutputShapes;
-            if (discriminator.Network.LastSigmoid is { } sigmoid && config.Adversarial != AdversarialForm.Lsgan)
-            {
-                warnings.Add(
-                    $"{start} ends in a sigmoid, {sigmoid}; remove the sigmoid and export the network again. With adversarial: {config.Adversarial.ToString().ToLowerInvariant()}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0"
-                );
-            }
-
             if (discriminator.Network.IgnoresCondition && condition is [> 1] && config.Losses.Count == 0)
             {
                 warnings.Add(
@@ -85,6 +80,19 @@ public static class TrialNetworkCheck
             Check($"trial.model.{name}", file, () =>
             {
                 var network = open(file!);
+                CheckRows(config, terms, network.RowMultiple);
+                warnings.AddRange(
+                    network.LastNodes
+                        .Select(last => FindWarning(name, last, config.Adversarial))
+                        .OfType<string>()
+                        .Select(warning => $"trial.model.{name}: {Path.GetFileName(file)} {warning}")
+                        .Take(1)
+                );
+                if (IsUnusable(file!))
+                {
+                    return network;
+                }
+
                 if (getsOneRow)
                 {
                     NetworkCheck.RunOneRow(file!);
@@ -98,15 +106,26 @@ public static class TrialNetworkCheck
             {
                 TorchRuntime.EnterThread();
                 using var loss = ExportedLoss.Open(file, shapes, place);
-                NetworkCheck.RunLoss(loss, place, isMetric);
+                if (!IsUnusable(file.Path))
+                {
+                    NetworkCheck.RunLoss(loss, place, isMetric);
+                }
+
                 return loss.Network;
             });
 
+        bool IsUnusable(string file) => unusable?.Contains(file) == true;
+
         void Check(string field, string? file, Func<ExportedNetwork> run)
         {
+            if (file is null || (IsUnusable(file) && !File.Exists(file)))
+            {
+                return;
+            }
+
             try
             {
-                if (file is not null && ExportedNetwork.Explain(field, file, run) is var network && hasAttributes)
+                if (ExportedNetwork.Explain(field, file, run) is var network && hasAttributes)
                 {
                     network.RequireVectors(field);
                 }
@@ -117,4 +136,36 @@ public static class TrialNetworkCheck
             }
         }
     }
+
+    /// <summary>Checks that each call of a discriminator has whole groups of rows.</summary>
+    private static void CheckRows(TrainingConfig config, DiversityTerms terms, int group)
+    {
+        var grid = new ShardGrid(config.DataShards, config.NegativeShards);
+        var latents = new ShardLatents(config, grid, terms.Contrast is not null, terms.SecondCode);
+        var calls =
+            from step in Enumerable.Range(0, config.ContrastEvery)
+            from shard in Enumerable.Range(0, config.Model.Encoder is null ? Math.Min(2, grid.Negatives) : 1)
+            select latents.RowsAt(step, shard).Count;
+        if (calls.Prepend(latents.Samples).FirstOrDefault(count => count % group != 0) is > 0 and var rows)
+        {
+            var fix =
+                latents.Samples % group == 0
+                    ? $"use contrast_every: 1, or make negatives + 1 a multiple of {group}"
+                    : $"make batch_size / shards.data a multiple of {group}";
+            throw new ExportedNetworkException(
+                $"it takes rows in groups of {group}, as minibatch deviation does, but a call would have {rows} rows; {fix}"
+            );
+        }
+    }
+
+    /// <summary>Returns a warning about a network's last operator, without the name of its file. Null if there is none.</summary>
+    private static string? FindWarning(string name, Node last, AdversarialForm form) =>
+        (name.Split('_')[^1], last.Operator.TrimEnd('_')) switch
+        {
+            ("generator", not ("tanh" or "hardtanh" or "clamp" or "clip")) =>
+                "doesn't end in tanh, but real images are in [-1, 1]. It trains as it is; pictures, metrics and divco generate clamp its images to that range",
+            ("discriminator", "sigmoid") when form != AdversarialForm.Lsgan =>
+                $"ends in a sigmoid: {TorchScriptWriter.Describe(last)} computes one; remove the sigmoid and export the network again. With adversarial: {form.ToString().ToLowerInvariant()}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0",
+            _ => null,
+        };
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
@@ -21,6 +22,8 @@ internal sealed class ExportedNetwork
     private static readonly ConcurrentDictionary<string, Lazy<jit.CompilationUnit>> _compiled = new();
 
     private readonly Graph _graph;
+    private readonly string _prefix;
+    private readonly ComputeDevice _device;
     private readonly Lazy<jit.CompilationUnit> _functions;
     private readonly Func<Arguments, Tensor>[] _arguments;
     private InputForm _form = InputForm.AsGiven;
@@ -35,6 +38,7 @@ internal sealed class ExportedNetwork
     /// <param name="device">Device that runs the network.</param>
     /// <param name="isForGpus">True to compile the network for GPUs. Null to decide by <paramref name="device"/>.</param>
     /// <param name="isForR1">True if the network needs second derivatives.</param>
+    /// <param name="faults">Gets the errors that still allow checks of the inputs and outputs. Null to throw them.</param>
     /// <exception cref="ExportedNetworkException">An operator isn't allowed, or the network doesn't accept a varying number of rows.</exception>
     /// <remarks>
     /// The first call compiles the network. If libtorch can't compile it, libtorch ends the process. So check new files in a separate process first,
@@ -46,10 +50,12 @@ internal sealed class ExportedNetwork
         ComputeDevice device,
         bool isDrawn = false,
         bool? isForGpus = null,
-        bool isForR1 = false
+        bool isForR1 = false,
+        NetworkFaults? faults = null
     )
     {
-        (_graph, Roles) = (archive.Program.GraphModule.Graph, archive.Roles);
+        var found = faults ?? new NetworkFaults();
+        (_graph, Roles, _prefix, _device) = (archive.Program.GraphModule.Graph, archive.Roles, prefix, device);
         var specs = archive.Program.GraphModule.Signature.InputSpecs;
         if (
             specs.Count != _graph.Inputs.Count
@@ -65,7 +71,7 @@ internal sealed class ExportedNetwork
         Outputs = [.. _graph.Outputs.Select(ShapeOf)];
         if (Inputs.Concat(Outputs).FirstOrDefault(shape => shape is [not null, ..]) is { } fixedShape)
         {
-            throw new ExportedNetworkException(
+            found.Add(
                 $"it was exported for exactly {fixedShape[0]} rows, but the number of rows must be able to vary; pass dynamic_shapes to torch.export.export, as docs/networks.md shows"
             );
         }
@@ -79,7 +85,7 @@ internal sealed class ExportedNetwork
             { } shared
         )
         {
-            throw new ExportedNetworkException(
+            found.Add(
                 $"its parameters {Quote(string.Join(" and ", shared))} share one tensor, which isn't supported; give each layer its own"
             );
         }
@@ -91,23 +97,30 @@ internal sealed class ExportedNetwork
         (Parameters, Buffers) = (new TensorLayout(parameters), new TensorLayout(buffers));
         if (parameters.Count == 0 && !IsLoss)
         {
-            throw new ExportedNetworkException(
+            found.Add(
                 "none of its parameters requires gradients; call module.requires_grad_() before the export, even for an encoder, which is never trained"
             );
         }
 
-        TorchScript = TorchScriptWriter.Write(_graph, isForGpus ?? !device.IsCpu, isForR1);
+        var first = specs.ToList().FindIndex(spec => spec.UserInput is not null);
         if (
-            !IsLoss
-            && !TorchScriptWriter.Uses(TorchScript, specs.ToList().FindIndex(spec => spec.UserInput is not null))
+            found.Try(() => TorchScript = TorchScriptWriter.Write(_graph, isForGpus ?? !device.IsCpu, isForR1))
+            && !IsLoss
+            && !TorchScriptWriter.Uses(TorchScript, first)
         )
         {
-            throw new ExportedNetworkException(
+            found.Add(
                 "it doesn't use its first input; torch.export merges inputs that are the same tensor, so export it with a separate tensor for each input"
             );
         }
 
-        Dropouts = DropoutLayer.Find(_graph);
+        found.Try(() => Dropouts = RandomLayer.Find(_graph));
+        if (faults is null)
+        {
+            found.ThrowIfAny();
+        }
+
+        RowMultiple = first < 0 ? 1 : _graph.SizesOf(_graph.Inputs[first]).FirstOrDefault()?.AsExpr?.Split().Factor ?? 1;
         _functions = _compiled.GetOrAdd(TorchScript, text => new Lazy<jit.CompilationUnit>(() => jit.compile(text)));
 
         Func<Arguments, Tensor> ArgumentOf(InputSpec spec)
@@ -168,10 +181,13 @@ internal sealed class ExportedNetwork
     }
 
     /// <summary>The network as TorchScript source: one function for training and one for evaluation.</summary>
-    public string TorchScript { get; }
+    public string TorchScript { get; private set; } = "";
 
-    /// <summary>The dropout layers. A training call needs a mask for each.</summary>
-    public IReadOnlyList<DropoutLayer> Dropouts { get; }
+    /// <summary>The layers with dropout or noise. A training call needs random numbers for each.</summary>
+    public IReadOnlyList<RandomLayer> Dropouts { get; private set; } = [];
+
+    /// <summary>The rows of a call must be a multiple of this number, such as the group size of minibatch deviation.</summary>
+    public int RowMultiple { get; }
 
     public ExportedRoles Roles { get; }
 
@@ -181,11 +197,9 @@ internal sealed class ExportedNetwork
     /// <summary>The positions of a discriminator's logits among its outputs.</summary>
     public IReadOnlyList<int> Logits => Roles.Logits ?? [0];
 
-    /// <summary>The layer and the source line of a sigmoid that logits come from. Null if there is none.</summary>
-    public string? LastSigmoid =>
-        Logits
-            .Select(output => TorchScriptWriter.FindSigmoid(_graph, _graph.Outputs[output]))
-            .FirstOrDefault(layer => layer is not null);
+    /// <summary>The nodes that compute the logits or the images, apart from reshapes and copies.</summary>
+    public IEnumerable<Node> LastNodes =>
+        Logits.Select(output => TorchScriptWriter.FindLast(_graph, _graph.Outputs[output])).OfType<Node>();
 
     /// <summary>The inputs that the task provides, with the shape of one row of each. Empty before <see cref="Fit"/>.</summary>
     public IReadOnlyList<(string Name, long[] Shape)> TaskInputs { get; private set; } = [];
@@ -233,11 +247,13 @@ internal sealed class ExportedNetwork
         bool isForR1 = false
     ) =>
         Explain($"trial.model.{name}", file, () =>
-            new ExportedNetwork(ExportedArchive.Read(file), name, device, model.AreDrawn, isForR1: isForR1)
-                is { IsLoss: false } network
-                ? network.Fit(inputs, outputs)
-                : throw new ExportedNetworkException("it was written by save_loss; save networks with save_network")
-        );
+        {
+            var (archive, faults) = (ExportedArchive.Read(file), new NetworkFaults());
+            var network = new ExportedNetwork(archive, name, device, model.AreDrawn, null, isForR1, faults);
+            return network.IsLoss
+                ? throw new ExportedNetworkException("it was written by save_loss; save networks with save_network")
+                : network.Fit(inputs, outputs, faults);
+        });
 
     /// <summary>Runs code that opens or tries a file, and adds the field and the file's name to its errors.</summary>
     /// <inheritdoc cref="Open" path="/exception"/>
@@ -259,10 +275,11 @@ internal sealed class ExportedNetwork
 
     /// <summary>Prepares the network for the inputs of a task, and checks its outputs. Returns this network.</summary>
     /// <inheritdoc cref="Open" path="/param"/>
-    public ExportedNetwork Fit((string Name, long[] Shape)[] inputs, (string Name, long[]? Shape)[]? outputs)
+    public ExportedNetwork Fit((string Name, long[] Shape)[] inputs, (string Name, long[]? Shape)[]? outputs, NetworkFaults? faults = null)
     {
         TaskInputs = inputs;
-        var faults = new NetworkFaults();
+        faults ??= new NetworkFaults();
+        CheckRole(faults);
         faults.Try(() => _form = InputForm.Find(Inputs, inputs));
         faults.Try(() =>
             Compare(Outputs, outputs ?? [.. Outputs.Select((_, i) => ($"output {i + 1}", (long[]?)null))])
@@ -272,7 +289,7 @@ internal sealed class ExportedNetwork
     }
 
     /// <summary>
-    /// Calls the network. It runs in training mode if <paramref name="statistics"/> has dropout masks or a buffer for results, otherwise in
+    /// Calls the network. It runs in training mode if <paramref name="statistics"/> has random numbers or a buffer for results, otherwise in
     /// evaluation mode.
     /// </summary>
     public Tensor[] Call(IReadOnlyDictionary<string, Tensor> parameters, CallBuffers statistics, params Tensor[] inputs)
@@ -283,7 +300,7 @@ internal sealed class ExportedNetwork
         var outputs = Run(
             isTraining ? TorchScriptWriter.Training : TorchScriptWriter.Evaluation,
             new Arguments(parameters, written, _form.Apply(inputs)),
-            statistics.Masks ?? []
+            isTraining ? statistics.Masks ?? [] : DrawNoise(statistics.Latents, inputs[0].shape[0])
         );
         if (statistics.Result is { } changes)
         {
@@ -314,6 +331,41 @@ internal sealed class ExportedNetwork
 
     /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>
     public string FindLayer(ExternalException error) => TorchScriptWriter.FindLayer(_graph, error);
+
+    private void CheckRole(NetworkFaults faults)
+    {
+        var role = IsLoss ? "loss" : _prefix.Split('_')[^1];
+        if (role != "discriminator" && RowMultiple > 1)
+        {
+            faults.Add($"it takes rows in groups of {RowMultiple}, which only a discriminator may; make it take any number");
+        }
+
+        if (role is not ("generator" or "discriminator") && Dropouts.Any(layer => layer.IsNoise))
+        {
+            faults.Add("it draws noise, which only generators and discriminators may; remove the noise");
+        }
+    }
+
+    /// <summary>
+    /// Draws the noise of a call in evaluation mode. A row's noise depends only on its latent. So a latent gives the same image in pictures, metrics
+    /// and <c>divco generate</c>, and different latents get independent noise.
+    /// </summary>
+    private Tensor[] DrawNoise(Tensor? latents, long count)
+    {
+        if (!Dropouts.Any(layer => layer.IsNoise))
+        {
+            return [];
+        }
+
+        var rows = latents is { shape: [_, > 0 and var length] }
+            ? [.. ComputeDevice.Read<float>(latents.to(float32)).Chunk((int)length).Select(RowOf)]
+            : new SampleRow[count];
+        var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
+        return [.. Dropouts.Where(layer => layer.IsNoise).Select((layer, i) => _device.Upload(layer.Draw(stream, i, time: 0, rows)))];
+
+        static SampleRow RowOf(float[] latent) =>
+            new(BitConverter.ToInt32(SHA256.HashData(MemoryMarshal.AsBytes(latent.AsSpan()))) & int.MaxValue, SampleRow.Query);
+    }
 
     private Tensor[] Run(string function, Arguments call, Tensor[] masks) =>
         (Tensor[])_functions.Value.invoke(function, [.. _arguments.Select(argument => argument(call)), .. masks]);

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.RegularExpressions;
 
 namespace DivCo.Training.Tasks.Exported;
 
@@ -45,7 +46,12 @@ internal sealed record Graph(
     IReadOnlyList<Argument> Outputs,
     IReadOnlyList<Node> Nodes,
     IReadOnlyDictionary<string, TensorMeta> TensorValues
-);
+)
+{
+    /// <summary>Returns the shape of a value. Empty if it isn't a tensor.</summary>
+    public IReadOnlyList<SymbolicInt> SizesOf(Argument value) =>
+        TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "")?.Sizes ?? [];
+}
 
 /// <summary>
 /// The kind of each input of the graph (a parameter, a buffer, a constant or an argument of the call), and the kind of each output.
@@ -163,7 +169,24 @@ internal sealed record SymbolicInt
 }
 
 /// <param name="ExprStr">The size as a SymPy expression of the input sizes.</param>
-internal sealed record SizeExpression(string ExprStr);
+internal sealed partial record SizeExpression(string ExprStr)
+{
+    /// <summary>Returns the size as a product of a constant and the remaining expression.</summary>
+    public (int Factor, string Others) Split() =>
+        Product().Match(ExprStr) is { Success: true, Groups: [_, var factor, var others] }
+            ? (int.Parse(factor.Value, null), others.Value)
+            : (1, ExprStr);
+
+    /// <summary>Returns the quotient of two sizes. Null unless it's a constant, whole number.</summary>
+    public int? Divide(SizeExpression divisor)
+    {
+        var (own, other) = (Split(), divisor.Split());
+        return own.Others == other.Others && own.Factor % other.Factor == 0 ? own.Factor / other.Factor : null;
+    }
+
+    [GeneratedRegex(@"\AMul\(Integer\(([1-9][0-9]{0,3})\), (.*)\)\z")]
+    private static partial Regex Product();
+}
 
 internal sealed record InnerGraph(string Name, Graph Graph);
 

@@ -12,8 +12,7 @@ namespace DivCo.Training.Tasks.Exported;
 /// </summary>
 public static class NetworkCheck
 {
-    private const int UnknownSide = 32,
-        SmallestImage = 32;
+    private const int UnknownSide = 32;
     private static readonly int[] _rows = [2, 5];
 
     /// <summary>
@@ -93,9 +92,10 @@ public static class NetworkCheck
             return;
         }
 
+        var rows = _rows[0] * network.RowMultiple;
         try
         {
-            WithState(network, device, _rows[0], Train);
+            WithState(network, device, rows, Train);
         }
         catch (ExternalException e) when (TorchError.MustRepeat(e))
         {
@@ -114,7 +114,7 @@ public static class NetworkCheck
 
         void Train(FlatTensors parameters, CallBuffers statistics)
         {
-            Tensor[] inputs = [.. network.TaskInputs.Select(input => CreateInput([_rows[0], .. input.Shape], device))];
+            Tensor[] inputs = [.. network.TaskInputs.Select(input => CreateInput([rows, .. input.Shape], device))];
 
             // Real images are float32. Generated ones have the generator's type, and the gradient must reach them.
             var images = network.TaskInputs[0].Name == "images" ? inputs[0].requires_grad_() : null;
@@ -203,7 +203,7 @@ public static class NetworkCheck
 
     private static void Run(ExportedNetwork network, bool isOutline, params int[] counts)
     {
-        foreach (var rows in counts)
+        foreach (var rows in counts.Select(count => count * network.RowMultiple))
         {
             try
             {
@@ -305,20 +305,9 @@ public static class NetworkCheck
             if (!ComputeDevice.Read<bool>(output.eq(again[i]).all())[0])
             {
                 throw new ExportedNetworkException(
-                    $"its output {i + 1} differs between two calls with the same inputs; use only latents and dropout layers for randomness"
+                    $"its output {i + 1} differs between two calls with the same inputs; use only latents, dropout, torch.randn and torch.rand for randomness"
                 );
             }
-        }
-
-        if (
-            inputs.Length > 1
-            && outputs is [{ shape: [_, _, >= SmallestImage, _] } images]
-            && ComputeDevice.Read<float>(images.abs().max())[0] is > 1.001f and var largest
-        )
-        {
-            throw new ExportedNetworkException(
-                $"its images have values up to {largest:0.###}, but images must be in [-1, 1]; end the generator with tanh"
-            );
         }
 
         Tensor[] leaves = [.. parameters.Leaves.Values];

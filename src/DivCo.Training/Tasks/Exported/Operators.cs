@@ -3,8 +3,8 @@ using System.Collections.Frozen;
 namespace DivCo.Training.Tasks.Exported;
 
 /// <summary>
-/// The operators that exported networks may use. They only compute a result from their inputs. Other operators could read files or draw random
-/// numbers. An operator that libtorch doesn't know would even end the process.
+/// The operators that exported networks may use. They only compute a result from their inputs. Other operators could read files, or draw from
+/// libtorch's generators. An operator that libtorch doesn't know would even end the process.
 /// </summary>
 internal static class Operators
 {
@@ -45,10 +45,22 @@ internal static class Operators
 
     private static readonly FrozenSet<string> Random = FrozenSet.Create(
         """
-        bernoulli binomial cauchy exponential fractional_max_pool2d geometric log_normal multinomial native_dropout normal poisson rand rand_like randint
-        randint_like randn randn_like random randperm rrelu rrelu_with_noise uniform
+        binomial cauchy fractional_max_pool2d geometric multinomial native_dropout poisson random randperm rrelu rrelu_with_noise
         """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
     );
+
+    private static readonly FrozenDictionary<string, NoiseFormula> Noise = new Dictionary<string, NoiseFormula>
+    {
+        ["randn"] = new(IsNormal: true, "{x}"),
+        ["normal"] = new(IsNormal: true, "{x} * {std=1.0} + {mean=0.0}"),
+        ["log_normal"] = new(IsNormal: true, "torch.exp({x} * {std=2.0} + {mean=1.0})"),
+        ["rand"] = new(IsNormal: false, "{x}"),
+        ["uniform"] = new(IsNormal: false, "{x} * ({to=1.0} - {from=0.0}) + {from=0.0}"),
+        ["randint"] = new(IsNormal: false, "torch.floor({x} * ({high} - {low=0})) + {low=0}"),
+        ["exponential"] = new(IsNormal: false, "-torch.log({x}) / {lambd=1.0}"),
+        ["bernoulli"] = new(IsNormal: false, "torch.lt({x}, {p=self})"),
+        ["bernoulli_"] = new(IsNormal: false, "torch.lt({x}, {p=0.5})"),
+    }.ToFrozenDictionary();
 
     /// <summary>Operators that can drop elements, each with the name of the argument that sets the dropout probability.</summary>
     private static readonly FrozenDictionary<string, string> Dropping = new Dictionary<string, string>
@@ -69,8 +81,17 @@ internal static class Operators
     /// <param name="name">The operator's short name, such as <c>conv2d</c> for <c>torch.ops.aten.conv2d.default</c>.</param>
     public static bool IsKnown(string name) => Known.Contains(WithoutUnderscore(name));
 
-    /// <summary>Returns true if an operator always draws random numbers, regardless of its arguments.</summary>
+    /// <summary>Returns true if an operator draws random numbers in a way that no <see cref="RandomLayer"/> replaces.</summary>
     public static bool IsRandom(string name) => Random.Contains(WithoutUnderscore(name));
+
+    /// <summary>Returns the formula of an operator that draws noise. Null for other operators.</summary>
+    public static NoiseFormula? FindNoise(string name) =>
+        Noise.GetValueOrDefault(name)
+        ?? Noise.GetValueOrDefault(WithoutUnderscore(name).Replace("_like", "", StringComparison.Ordinal));
+
+    /// <summary>Returns true if a call drops elements in training, and a mask can replace its random numbers.</summary>
+    public static bool Drops(Node node) =>
+        (node.Operator == Attention || IsDropout(node.Operator)) && DroppedShare(node.Operator, node.Inputs) > 0;
 
     /// <summary>Returns the nodes whose result the graph changes in place, directly or through a view.</summary>
     public static HashSet<Node> FindOverwritten(Graph graph)
@@ -120,3 +141,8 @@ internal static class Operators
     private static string WithoutUnderscore(string name) =>
         name.EndsWith('_') && !name.EndsWith("__", StringComparison.Ordinal) ? name[..^1] : name;
 }
+
+/// <summary>The way to compute an operator's noise from the trial's random numbers.</summary>
+/// <param name="IsNormal">True if the formula needs standard normal numbers, false for uniform ones in (0, 1).</param>
+/// <param name="Text">TorchScript in which <c>{x}</c> stands for these numbers, and <c>{name=default}</c> for an argument of the call.</param>
+internal sealed record NoiseFormula(bool IsNormal, string Text);

@@ -50,10 +50,10 @@ internal sealed partial class TorchScriptWriter
     private readonly bool _isForGpus;
     private readonly bool _isForR1;
     private readonly HashSet<Node> _overwritten;
-    private readonly List<DropoutLayer> _dropouts;
     private readonly NetworkFaults _faults = new();
-    private IReadOnlyDictionary<string, TensorMeta> _sizes;
+    private Graph _graph;
     private int _values;
+    private int _draws;
     private int _node;
     private bool _isInner;
 
@@ -61,8 +61,7 @@ internal sealed partial class TorchScriptWriter
     {
         (_training, _isForGpus, _isForR1) = (training, isForGpus, isForR1);
         _overwritten = Operators.FindOverwritten(graph);
-        _dropouts = [.. DropoutLayer.Find(graph)];
-        _sizes = graph.TensorValues;
+        _graph = graph;
         var names = new Dictionary<string, string>();
         foreach (var input in graph.Inputs)
         {
@@ -75,13 +74,11 @@ internal sealed partial class TorchScriptWriter
             );
         }
 
-        var masks = training ? _dropouts.Select((_, i) => Mask(i)) : [];
-        _text.Append(
-            CultureInfo.InvariantCulture,
-            $"def {(training ? Training : Evaluation)}({string.Join(", ", names.Values.Concat(masks))}):\n"
-        );
+        var inputs = names.Values.ToList();
         Add(graph, names);
         _faults.ThrowIfAny();
+        inputs.AddRange(Enumerable.Range(0, _draws).Select(draw => $"m{draw}"));
+        _text.Insert(0, $"def {(training ? Training : Evaluation)}({string.Join(", ", inputs)}):\n");
         _text.Append(
             CultureInfo.InvariantCulture,
             $"    return [{string.Join(", ", graph.Outputs.Select(output => Value(output, names)))}]\n"
@@ -94,8 +91,8 @@ internal sealed partial class TorchScriptWriter
 
     /// <summary>
     /// Returns the TorchScript of two functions, one for training and one for evaluation. Both take the graph's inputs, in order, and return a list
-    /// of the graph's outputs. The training function also takes dropout masks as its last arguments, one for each layer that
-    /// <see cref="DropoutLayer.Find"/> returns.
+    /// of the graph's outputs. Their last arguments are the numbers of the layers that <see cref="RandomLayer.Find"/> returns; in evaluation, only
+    /// those of noise.
     /// </summary>
     /// <param name="isForGpus">True to replace operators that aren't deterministic on GPUs.</param>
     /// <param name="isForR1">True to replace operators that have no second derivative.</param>
@@ -184,6 +181,12 @@ internal sealed partial class TorchScriptWriter
             return;
         }
 
+        if (node.Target is "torch.sym_min" or "torch.sym_max")
+        {
+            Assign(node, names, $"{node.Target[^3..]}({List(node.Inputs, input => Value(input.Arg, names))})");
+            return;
+        }
+
         if (node.Target.StartsWith("_operator.", StringComparison.Ordinal))
         {
             var sign = node.Target["_operator.".Length..] switch
@@ -205,15 +208,21 @@ internal sealed partial class TorchScriptWriter
             return;
         }
 
+        if (Operators.FindNoise(name) is { } noise)
+        {
+            AddNoise(node, names, noise);
+            return;
+        }
+
         if (Operators.IsRandom(name))
         {
             throw new ExportedNetworkException(
-                $"{Describe(node)} draws its own random numbers ({Quote(node.Target)}), so the weights would depend on the number of workers; remove it, and use only latents and dropout layers for randomness"
+                $"{Describe(node)} draws its own random numbers ({Quote(node.Target)}), so the weights would depend on the number of workers; compute them from torch.randn or torch.rand instead"
             );
         }
 
-        var drops = Operators.DroppedShare(name, node.Inputs) > 0;
-        if (drops && (_isInner || !(Operators.IsDropout(name) || name == Operators.Attention)))
+        var drops = Operators.Drops(node);
+        if (!drops && Operators.DroppedShare(name, node.Inputs) > 0)
         {
             throw new ExportedNetworkException(
                 $"{Describe(node)} has dropout inside {Quote(node.Target)}, so the weights would depend on the number of workers; turn off this dropout before the export (layer.dropout = 0), or use nn.Dropout layers"
@@ -237,7 +246,8 @@ internal sealed partial class TorchScriptWriter
             return;
         }
 
-        name = name == "sym_size" ? "size" : name;
+        // Networks fill empty tensors with noise. Zeros can't show what the memory held before.
+        name = name == "sym_size" ? "size" : name.Replace("empty", "zeros", StringComparison.Ordinal);
         if (!Operators.IsKnown(name))
         {
             throw Unknown(node);
@@ -246,7 +256,7 @@ internal sealed partial class TorchScriptWriter
         var arguments = node.Inputs.Select(
             (input, i) => (input.IsByName ? $"{Identifier(input.Name)}=" : "") + ArgumentText(input.Arg, i)
         );
-        var mask = drops ? MaskOf(node) : "None";
+        var mask = drops && _training ? NewDraw() : "None";
         var isOwnAttention = drops || (_isForR1 && name == Operators.Attention);
         var function = isOwnAttention ? $"{DroppingAttention}({mask}, " : $"{Function(node, name)}(";
         Assign(node, names, $"{function}{string.Join(", ", arguments)})");
@@ -258,9 +268,7 @@ internal sealed partial class TorchScriptWriter
                 return "False";
             }
 
-            var isFloat =
-                _sizes.GetValueOrDefault(argument.AsTensor?.Name ?? "")?.Dtype
-                == (int)TorchSharp.torch.ScalarType.Float32 + 1;
+            var isFloat = TypeOf(argument) == (int)TorchSharp.torch.ScalarType.Float32;
             return position > 0 && isFloat && _isForGpus && GpuOperators.NeedsOneType(name)
                 ? $"{Value(argument, names)}.to({Value(node.Inputs[0].Arg, names)}.dtype)"
                 : Value(argument, names);
@@ -269,9 +277,34 @@ internal sealed partial class TorchScriptWriter
 
     /// <summary>Returns the axes of a node's input that always have size 1, whatever the number of rows.</summary>
     private IEnumerable<long> SingleAxes(Node node) =>
-        from axis in (_sizes.GetValueOrDefault(node.Inputs[0].Arg.AsTensor?.Name ?? "")?.Sizes ?? []).Index()
+        from axis in _graph.SizesOf(node.Inputs[0].Arg).Index()
         where axis.Item.AsInt == 1
         select (long)axis.Index;
+
+    /// <summary>Returns libtorch's number for the type that a tensor had in the export. Null if the value isn't a tensor.</summary>
+    private int? TypeOf(Argument value) => _graph.TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "")?.Dtype - 1;
+
+    /// <summary>Writes an operator that draws noise. As in PyTorch, the noise passes no gradient to the operator's arguments.</summary>
+    private void AddNoise(Node node, Dictionary<string, string> names, NoiseFormula noise)
+    {
+        var (draw, self) = (NewDraw(), Find("self"));
+        var formula = Placeholder()
+            .Replace(noise.Text, match =>
+            {
+                var (name, otherwise) = (match.Groups[1].Value, match.Groups[2].Value);
+                return name == "x" ? draw : Find(name) ?? Find(otherwise) ?? otherwise;
+            });
+
+        // With bf16, a tensor may have another type than in the export. The network may write to its noise, so it gets a copy.
+        var type = Find("dtype") is null && self is not null ? $"{self}.dtype" : $"{TypeOf(node.Outputs[0])}";
+        var target = node.Operator.EndsWith('_') ? $"torch.copy_({self}, " : "torch.clone(";
+        Assign(node, names, $"{target}torch.detach({formula}).to({type}))");
+
+        string? Find(string name) =>
+            node.Inputs.FirstOrDefault(input => input.Name == name) is { Arg.AsNone: null } input
+                ? Value(input.Arg, names)
+                : null;
+    }
 
     /// <summary>Writes a dropout layer. In training, it multiplies its input by the mask. In evaluation, it does nothing.</summary>
     private void AddDropout(Node node, Dictionary<string, string> names, bool drops)
@@ -283,7 +316,7 @@ internal sealed partial class TorchScriptWriter
             return;
         }
 
-        var mask = $"{MaskOf(node)}.to({value}.dtype)";
+        var mask = $"{NewDraw()}.to({value}.dtype)";
         var inPlace = node.Operator.EndsWith('_') ? "_" : "";
         if (!node.Operator.Contains("alpha", StringComparison.Ordinal))
         {
@@ -302,11 +335,8 @@ internal sealed partial class TorchScriptWriter
         Assign(node, names, $"torch.add{inPlace}(torch.mul{inPlace}({value}, {kept}), {dropped})");
     }
 
-    /// <summary>Returns the name of a dropout layer's mask, or None in evaluation.</summary>
-    private string MaskOf(Node node) =>
-        _training ? Mask(_dropouts.FindIndex(layer => layer.Output == NameOf(node.Outputs[0]))) : "None";
-
-    private static string Mask(int layer) => $"m{layer}";
+    /// <summary>Returns the name of the argument with the random numbers of the next layer that needs some.</summary>
+    private string NewDraw() => $"m{_draws++}";
 
     /// <summary>
     /// Returns the name of the TorchScript function for an operator. That can be one of the <see cref="Replacements"/>.
@@ -367,10 +397,10 @@ internal sealed partial class TorchScriptWriter
             originals.Add(NameOf(graph.Inputs[i]), outside);
         }
 
-        var (isWithin, sizes) = (_isInner, _sizes);
-        (_isInner, _sizes) = (true, graph.TensorValues);
+        var (isWithin, outer) = (_isInner, _graph);
+        (_isInner, _graph) = (true, graph);
         Add(graph, inner);
-        (_isInner, _sizes) = (isWithin, sizes);
+        (_isInner, _graph) = (isWithin, outer);
 
         // An in-place operator returns its input, which keeps its gradient after the block. Straight-through estimators rely on that.
         foreach (var write in graph.Nodes.Where(one => one.Operator.EndsWith('_')))
@@ -514,24 +544,17 @@ internal sealed partial class TorchScriptWriter
             $"{Describe(node)} calls {Quote(node.Target)}, which isn't a supported operator; use others, such as those of torch.nn layers"
         );
 
-    /// <summary>Finds the sigmoid that computes an output. Only reshapes and copies may come between the sigmoid and the output.</summary>
-    /// <returns>Layer and source line of the sigmoid. Null if there is none.</returns>
-    public static string? FindSigmoid(Graph graph, Argument output)
+    /// <summary>Returns the node that computes an output, apart from reshapes and copies. Null if there is none.</summary>
+    public static Node? FindLast(Graph graph, Argument output)
     {
         var name = output.AsTensor?.Name;
         foreach (
             var node in graph.Nodes.Reverse().Where(node => node.Outputs.Any(value => value.AsTensor?.Name == name))
         )
         {
-            if (node.Operator is "sigmoid" or "sigmoid_")
-            {
-                var place = Describe(node).TrimEnd(',');
-                return place.StartsWith("it, ", StringComparison.Ordinal) ? place["it, ".Length..] : place;
-            }
-
             if (!_reshaping.Contains(node.Operator))
             {
-                return null;
+                return node;
             }
 
             name = node.Inputs[0].Arg.AsTensor?.Name;
@@ -565,6 +588,9 @@ internal sealed partial class TorchScriptWriter
 
     [GeneratedRegex("""File "(?<file>[^"\n]*)", line (?<line>[0-9]{1,9}), in [^\n]*\n(?<code>[^\n]*)""")]
     private static partial Regex Frame();
+
+    [GeneratedRegex(@"\{(\w+)=?([\w.]*)\}")]
+    private static partial Regex Placeholder();
 
     [GeneratedRegex(@"# ([0-9]+)\n[ ~]*<--- HERE")]
     private static partial Regex FailedStatement();

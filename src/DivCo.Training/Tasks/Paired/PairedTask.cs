@@ -83,7 +83,7 @@ internal sealed class PairedTask : GanTask
         using var scope = NewDisposeScope();
         var parameters = state.Single(tensors => tensors.Layout == _networks.Generator.Parameters);
         input ??= ConditionImage(condition).unsqueeze(0);
-        return GenerateInCalls(_config.Model, latents, rows =>
+        return GenerateInCalls(_config.Model, Device.Upload(latents), rows =>
                 _networks.Generator.Forward(parameters.Constants, input.repeat(rows.shape[0], 1, 1, 1), rows)
             )
             .MoveToOuterDisposeScope();

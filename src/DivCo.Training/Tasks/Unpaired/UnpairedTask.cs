@@ -144,7 +144,7 @@ internal sealed class UnpairedTask : GanTask
         var encoder = state.Single(tensors => tensors.Layout == _networks.ContentEncoderParameters.Layout).Constants;
         var generator = state.Single(tensors => tensors.Layout == _networks.GeneratorParameters.Layout).Constants;
         input ??= ConditionImage(condition).unsqueeze(0);
-        return GenerateInCalls(_config.Model, latents, rows =>
+        return GenerateInCalls(_config.Model, Device.Upload(latents), rows =>
                 Translation.Generate(TargetOf(condition), encoder, generator, input, noise: null, rows)
             )
             .MoveToOuterDisposeScope();

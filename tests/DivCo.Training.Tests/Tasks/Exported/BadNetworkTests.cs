@@ -1,4 +1,6 @@
+using DivCo.Training.Config;
 using DivCo.Training.Export;
+using DivCo.Training.Tasks.ClassConditional;
 using DivCo.Training.Tasks.Exported;
 
 namespace DivCo.Training.Tests.Tasks.Exported;
@@ -42,7 +44,7 @@ public sealed class BadNetworkTests
     [InlineData("torch.ops.aten.tanh.default", "torch.ops.quantized.linear.default", "supported operator")]
     [InlineData(
         "torch.ops.aten.tanh.default",
-        "torch.ops.aten.bernoulli.default",
+        "torch.ops.aten.poisson.default",
         "net.12 (Tanh)",
         "networks.py",
         "66",
@@ -121,13 +123,32 @@ public sealed class BadNetworkTests
     }
 
     [Fact]
-    public void All_unsupported_calls_are_named_at_once()
+    public void All_errors_are_named_at_once_and_each_only_once()
     {
-        using var file = ExportedNetworks.With("generator.pt2", "aten.relu.default", "aten.from_file.default");
-        var refusal = Assert.Throws<ExportedNetworkException>(() => ExportedNetworks.Open(file));
-        var lines = refusal.Message.Split('\n');
-        Assert.Equal(2, lines.Distinct().Count());
-        Assert.All(lines, line => Assert.Mentions(line, "supported operator"));
+        var path = Path.GetTempFileName();
+        try
+        {
+            using var file = ExportedNetworks.With("generator.pt2", "aten.relu.default", "aten.from_file.default");
+            File.WriteAllBytes(path, file.ToArray());
+            var config = TestTrials.Config();
+            config = config with
+            {
+                Dataset = new() { Name = "modes", Flip = false },
+                Model = config.Model with { Generator = path, LatentDim = 11 },
+            };
+            var refusal = Assert.Throws<TrainingConfigException>(() =>
+                TrialNetworkCheck.Run(config, dataRoot: null, unusable: [path])
+            );
+            Assert.Collection(
+                refusal.Message.Split('\n'),
+                line => Assert.Mentions(line, "net.3 (ReLU)", "from_file", "2 layers"),
+                line => Assert.Mentions(line, "model.latent_dim: 10")
+            );
+        }
+        finally
+        {
+            File.Delete(path);
+        }
     }
 
     [Fact]

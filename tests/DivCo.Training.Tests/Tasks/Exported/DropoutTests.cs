@@ -10,7 +10,7 @@ namespace DivCo.Training.Tests.Tasks.Exported;
 /// <summary>Tests of dropout layers in exported networks. Their masks come from the trial's random numbers.</summary>
 public sealed class DropoutTests
 {
-    private static readonly DropoutLayer _layer = new("dropout", 0.25, 1 / 0.75, [50, 3], Axis: 0, Repeats: 1);
+    private static readonly RandomLayer _layer = RandomLayer.Find(GraphOf("dropout", 0.25, """{"as_int": 50}, {"as_int": 3}"""))[0];
 
     [Fact]
     public void A_sample_has_the_same_masks_in_whichever_shard_it_is()
@@ -62,16 +62,8 @@ public sealed class DropoutTests
     public void A_layer_multiplies_by_its_mask_in_training_alone(string layer, float scale, float shift)
     {
         TorchRuntime.Initialise();
-        var meta =
-            """{"dtype": 7, "requires_grad": false, "sizes": [{"as_expr": {"expr_str": "s1"}}, {"as_int": 3}], "strides": [], "storage_offset": {"as_int": 0}}""";
-        var text = """
-            {"inputs": [{"as_tensor": {"name": "x"}}], "outputs": [{"as_tensor": {"name": "y"}}], "tensor_values": {"x": META, "y": META},
-             "nodes": [{"target": "torch.ops.aten.LAYER.default", "outputs": [{"as_tensor": {"name": "y"}}], "inputs": [
-                {"name": "input", "arg": {"as_tensor": {"name": "x"}}}, {"name": "p", "arg": {"as_float": 0.5}}, {"name": "train", "arg": {"as_bool": true}}]}]}
-            """;
-        text = text.Replace("META", meta, StringComparison.Ordinal).Replace("LAYER", layer, StringComparison.Ordinal);
-        var graph = JsonSerializer.Deserialize<Graph>(text, ExportedProgram.Json)!;
-        Assert.Equal([3], Assert.Single(DropoutLayer.Find(graph)).Sizes);
+        var graph = GraphOf(layer, 0.5, """{"as_int": 3}""");
+        Assert.Equal([3], Assert.Single(RandomLayer.Find(graph)).Sizes);
 
         using var scope = NewDisposeScope();
         var functions = jit.compile(TorchScriptWriter.Write(graph));
@@ -103,7 +95,7 @@ public sealed class DropoutTests
             """;
         text = text.Replace("META", meta, StringComparison.Ordinal).Replace("MORE", json, StringComparison.Ordinal);
         var graph = JsonSerializer.Deserialize<Graph>(text, ExportedProgram.Json)!;
-        Assert.Equal([3, 3], Assert.Single(DropoutLayer.Find(graph)).Sizes);
+        Assert.Equal([3, 3], Assert.Single(RandomLayer.Find(graph)).Sizes);
 
         using var scope = NewDisposeScope();
         var functions = jit.compile(
@@ -124,6 +116,18 @@ public sealed class DropoutTests
             Assert.All(expected.Zip(ComputeDevice.Read<float>(found)), pair =>
                 Assert.Equal(pair.First, pair.Second, 1e-5f)
             );
+    }
+
+    private static Graph GraphOf(string layer, double share, string sizes)
+    {
+        var meta =
+            $$$"""{"dtype": 7, "requires_grad": false, "sizes": [{"as_expr": {"expr_str": "s1"}}, {{{sizes}}}], "strides": [], "storage_offset": {"as_int": 0}}""";
+        var text = $$$$"""
+            {"inputs": [{"as_tensor": {"name": "x"}}], "outputs": [{"as_tensor": {"name": "y"}}], "tensor_values": {"x": {{{{meta}}}}, "y": {{{{meta}}}} },
+             "nodes": [{"target": "torch.ops.aten.{{{{layer}}}}.default", "outputs": [{"as_tensor": {"name": "y"}}], "inputs": [
+                {"name": "input", "arg": {"as_tensor": {"name": "x"}}}, {"name": "p", "arg": {"as_float": {{{{share}}}} }}, {"name": "train", "arg": {"as_bool": true}}]}]}
+            """;
+        return JsonSerializer.Deserialize<Graph>(text, ExportedProgram.Json)!;
     }
 
     private static Tensor Draw(IReadOnlyList<SampleRow> rows) =>
