@@ -51,7 +51,7 @@ public static class TrialsCsv
         {
             null or Value { KindCase: Value.KindOneofCase.None or Value.KindOneofCase.NullValue } => "",
             double number when !double.IsFinite(number) => "",
-            Value { HasStringValue: true } word => word.StringValue,
+            Value { HasStringValue: true } word => UploadName.Split(word.StringValue).Name,
             Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture),
             _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
         };

@@ -41,7 +41,7 @@ internal static class DisplayText
         value?.KindCase switch
         {
             Value.KindOneofCase.NumberValue => Number(value.NumberValue),
-            Value.KindOneofCase.StringValue => value.StringValue,
+            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
             Value.KindOneofCase.BoolValue => value.BoolValue ? "true" : "false",
             _ => "–",
         };

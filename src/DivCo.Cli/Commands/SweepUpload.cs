@@ -109,6 +109,6 @@ internal static class SweepUpload
         terminal.WriteInfo(
             $"the cluster has the images of {Display.FormatPath(path)}: {CountText.FormatBytes(size)}, of which {CountText.FormatBytes(transfer.Bytes)} had to be sent"
         );
-        return DatasetFields.NameUpload(Path.TrimEndingDirectorySeparator(path), hash);
+        return UploadName.Join(Path.TrimEndingDirectorySeparator(path), hash);
     }
 }

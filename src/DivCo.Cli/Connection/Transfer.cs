@@ -25,22 +25,19 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Number of bytes that were sent or received so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <returns>A copy of the spec with the SHA-256 of each network instead of its path.</returns>
+    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each network instead of its path.</returns>
     /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
     public async Task<SweepSpec> UploadNetworksAsync(SweepSpec spec)
     {
         Dictionary<string, string> sent = [];
-        foreach (
-            var (field, path) in NetworkFields
-                .ValuesIn(spec)
-                .Where(one => !NetworkFields.IsHash(one.Value))
-                .DistinctBy(one => one.Value)
-        )
+        var files = NetworkFields.ValuesIn(spec).Where(one => !NetworkFields.IsUpload(one.Value)).ToList();
+        foreach (var (field, path) in files.DistinctBy(one => one.Value))
         {
             try
             {
                 await using var file = File.OpenRead(path);
-                sent[path] = await UploadAsync(file, Path.ChangeExtension(Path.GetFileName(path), ".pt2"));
+                var sha256 = await UploadAsync(file, Path.ChangeExtension(Path.GetFileName(path), ".pt2"));
+                sent[path] = UploadName.Join(NetworkFields.ChooseName(path, files.ConvertAll(one => one.Value)), sha256);
             }
             catch (Exception e)
                 when (e

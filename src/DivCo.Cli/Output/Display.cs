@@ -23,7 +23,7 @@ internal static class Display
         value.KindCase switch
         {
             Value.KindOneofCase.NumberValue => Terminal.FormatNumber(value.NumberValue),
-            Value.KindOneofCase.StringValue => value.StringValue,
+            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
             Value.KindOneofCase.BoolValue => value.BoolValue ? "true" : "false",
             _ => "-",
         };

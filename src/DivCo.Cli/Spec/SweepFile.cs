@@ -134,7 +134,7 @@ internal sealed record SweepFile(
         foreach (
             var (field, value) in NetworkFields
                 .ValuesIn(spec)
-                .Where(network => !NetworkFields.IsHash(network.Value) && !network.Value.Contains('\0'))
+                .Where(network => !NetworkFields.IsUpload(network.Value) && !network.Value.Contains('\0'))
         )
         {
             var file = System.IO.Path.GetFullPath(UserPath.Expand(value), folder);
@@ -149,7 +149,7 @@ internal sealed record SweepFile(
         }
 
         return NetworkFields.ReplaceValues(spec, value =>
-            NetworkFields.IsHash(value) || value.Contains('\0')
+            NetworkFields.IsUpload(value) || value.Contains('\0')
                 ? value
                 : System.IO.Path.GetFullPath(UserPath.Expand(value), folder)
         );

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
@@ -103,6 +104,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
                 {
                     { StructValue: { } inner } => Flatten($"{prefix}{field.Key}.", inner),
                     { ListValue: { } list } => [(prefix + field.Key, Value.ForString($"{list}"))],
+                    { HasStringValue: true } => [(prefix + field.Key, Value.ForString(UploadName.Split(field.Value.StringValue).Name))],
                     _ => [(prefix + field.Key, field.Value)],
                 }
             );
@@ -168,7 +170,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         value.KindCase switch
         {
             Value.KindOneofCase.NumberValue => value.NumberValue,
-            Value.KindOneofCase.StringValue => value.StringValue,
+            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
             Value.KindOneofCase.BoolValue => value.BoolValue,
             _ => null,
         };

@@ -7,14 +7,12 @@ namespace DivCo.Training.Rules;
 
 /// <summary>
 /// Fields that name networks exported from PyTorch. In a sweep file, such a field contains the path of the network's file. On a cluster, it
-/// contains the SHA-256 of that file.
+/// contains an <see cref="UploadName"/>, or only the SHA-256 of the file.
 /// </summary>
 public static class NetworkFields
 {
     /// <summary>Maximum size of a network's file in bytes: enough for a billion weights.</summary>
     public const long MaxFileBytes = 4L << 30;
-
-    private const int HashDigits = 64;
 
     private static readonly string[] _paths =
     [
@@ -98,17 +96,30 @@ public static class NetworkFields
         Regex.Replace(field, @"\.values(\[\d+\])?$", "").Split('.', 2) is ["trial" or "parameters", var path]
         && _paths.Contains(ParameterPath.Declared(path));
 
-    /// <summary>Returns true if a value is a file's SHA-256, not its path.</summary>
-    public static bool IsHash(string value) => value.Length == HashDigits && value.All(char.IsAsciiHexDigitLower);
+    /// <summary>Returns true if a value names a file on a cluster, and isn't a path.</summary>
+    public static bool IsUpload(string value) => UploadName.IsHash(HashOf(value));
+
+    /// <summary>Returns the SHA-256 of a file on a cluster. Returns any other value unchanged.</summary>
+    public static string HashOf(string value) => UploadName.Split(value).Sha256 ?? value;
+
+    /// <summary>Returns the name of a file, with as many of its folders as it needs to differ from the other files of a sweep.</summary>
+    public static string ChooseName(string path, IReadOnlyCollection<string> all)
+    {
+        var parts = path.Split('/');
+        return Enumerable
+            .Range(1, parts.Length)
+            .Select(count => string.Join('/', parts[^count..]))
+            .FirstOrDefault(name => !all.Any(other => other != path && other.EndsWith($"/{name}", StringComparison.Ordinal)), path);
+    }
 
     /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and isn't a word such as <c>classifier</c>.</summary>
     public static bool IsEvaluationNetwork(string value) =>
-        IsHash(value) || value.EndsWith(".pt2", StringComparison.Ordinal);
+        IsUpload(value) || value.EndsWith(".pt2", StringComparison.Ordinal);
 
     /// <summary>Returns the rule of a field of <c>evaluation</c>, which allows a network or one of some words.</summary>
     internal static FieldRule EvaluationRule(params string[] words) =>
         new FieldRule.Text(
-            $@"^({string.Join('|', words)}|[0-9a-f]{{{HashDigits}}}|[^\x00-\x1f]{{1,1020}}\.pt2)$",
+            $@"^({string.Join('|', words)}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
             $"{string.Join(", ", words)}, or the path of a .pt2 file"
         );
 

@@ -1,4 +1,5 @@
 using DivCo.Board;
+using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
@@ -31,5 +32,14 @@ public sealed class TrialsCsvTests
             ],
             TrialsCsv.Write([first, second]).Split('\n')[1..^1]
         );
+    }
+
+    [Fact]
+    public void A_searched_file_has_its_name_in_the_table_and_in_other_tools()
+    {
+        var file = Value.ForString($"wide/unet.pt2@sha256:{new string('a', 64)}");
+        var trial = new Trial { Id = "a/0", Parameters = { ["model.generator"] = file } };
+        Assert.Contains(",wide/unet.pt2,", TrialsCsv.Write([trial]), StringComparison.Ordinal);
+        Assert.Equal("wide/unet.pt2", TrialExport.ToObject(file));
     }
 }

@@ -232,6 +232,32 @@ public sealed class OwnNetworksTests
         Assert.Mentions(probabilities.Errors, "published-maps-discriminator.pt2", "sigmoid");
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Searched_networks_keep_their_names_and_a_renamed_file_is_not_trained_again()
+    {
+        await using var scenario = new Scenario();
+        await scenario.Server("north");
+        var renamed = Path.Combine(scenario.Folder, "renamed.pt2");
+        File.Copy(Path.Combine(_networks, "generator.pt2"), renamed);
+        var spec = Spec("generator.pt2", workers: 1)
+            .Replace($"generator: {_networks}/generator.pt2, ", "")
+            .Replace("steps: 16", "steps: 2")
+            .Replace(
+                "  trial:",
+                $"  method: grid\n  limits: {{max_concurrent: 1}}\n  parameters: {{model.generator: {{values: [{_networks}/generator.pt2, {_networks}/dropout.pt2]}} }}\n  trial:"
+            );
+        var ended = await (await scenario.Submit(spec, "--id", "names")).WaitForSuccess();
+        Assert.StartsWith("dropout.pt2@sha256:", ended.Status.Trials[1].Parameters["model.generator"].StringValue);
+        var table = await scenario.Run("get", "names");
+        Assert.Contains("model.generator=dropout.pt2", table.Output);
+        Assert.DoesNotContain("@sha256", table.Output);
+        (await scenario.Run("generate", ended.Status.Trials[1].Checkpoint.Path, "--output-dir", "images")).MustSucceed();
+
+        var again = await scenario.Submit(spec.Replace($"{_networks}/generator.pt2", renamed), "--id", "again");
+        Assert.All((await again.WaitForSuccess()).Status.Trials, trial => Assert.NotNull(trial.Reused));
+    }
+
     private static string Spec(string generator, int workers) =>
         $$"""
             apiVersion: divco/v1

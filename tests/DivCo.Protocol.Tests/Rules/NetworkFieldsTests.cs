@@ -41,7 +41,7 @@ public sealed class NetworkFieldsTests
         Assert.Equal(network, NameOf(NetworkFields.ValuesIn(spec).Select(value => value.Field)));
         Assert.Equal(
             wrong,
-            NameOf(SweepSpecRules.Check(NetworkFields.ReplaceValues(spec, _ => _hash)).Select(error => error.Field))
+            NameOf(SweepSpecRules.Check(NetworkFields.ReplaceValues(spec, path => UploadName.Join(path, _hash))).Select(error => error.Field))
         );
         Assert.Equal(wrong, NameOf(SweepSpecRules.Check(spec).Select(error => error.Field)));
 
@@ -73,6 +73,18 @@ public sealed class NetworkFieldsTests
     [InlineData("generator.pt2", false)]
     [InlineData("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", false)]
     [InlineData("0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", true)]
-    public void A_hash_is_distinguished_from_a_path(string value, bool isHash) =>
-        Assert.Equal(isHash, NetworkFields.IsHash(value));
+    [InlineData("a.pt2@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", true)]
+    [InlineData("a.pt2@sha256:../0123456789abcdef0123456789abcdef0123456789abcdef0123456789abc", false)]
+    public void An_upload_is_distinguished_from_a_path(string value, bool isUpload) =>
+        Assert.Equal(isUpload, NetworkFields.IsUpload(value));
+
+    [Fact]
+    public void Files_keep_their_names_and_the_folders_that_distinguish_them()
+    {
+        string[] paths = ["/nets/resnet.pt2", "/nets/wide/unet.pt2", "/nets/deep/unet.pt2", "/deep/unet.pt2", "/nets/net.pt2"];
+        Assert.Equal(
+            ["resnet.pt2", "wide/unet.pt2", "nets/deep/unet.pt2", "/deep/unet.pt2", "net.pt2"],
+            paths.Select(path => NetworkFields.ChooseName(path, paths))
+        );
+    }
 }

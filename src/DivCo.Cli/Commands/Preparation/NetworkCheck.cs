@@ -20,7 +20,7 @@ internal static class NetworkCheck
     /// <returns>The sweep file. Its errors and warnings now include those of the networks.</returns>
     public static async Task<SweepFile> RunAsync(SweepFile file, DeviceChoice? devices, CancellationToken cancel)
     {
-        var networks = NetworkFields.ValuesIn(file.Spec).ToLookup(network => NetworkFields.IsHash(network.Value));
+        var networks = NetworkFields.ValuesIn(file.Spec).ToLookup(network => NetworkFields.IsUpload(network.Value));
         if (!networks[false].Any())
         {
             return file;

@@ -54,7 +54,7 @@ internal static class StartCheck
             var spec = SweepDefaults.Apply(file.Spec);
             spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
             file = file.With(SweepSpecRules.Check(spec), []);
-            var isHere = !NetworkFields.ValuesIn(spec).Any(network => NetworkFields.IsHash(network.Value));
+            var isHere = !NetworkFields.ValuesIn(spec).Any(network => NetworkFields.IsUpload(network.Value));
             var trials = NetworkComparison.SelectTrials(spec).Select(trial => Describe(trial, source.Folder));
             taken = isHere ? string.Join('\n', trials.Distinct()) : null;
         }

@@ -114,8 +114,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
             var hash = TrialHash.Of(trial);
             var manifest = checkpoints.Verify(folder, hash, anyName: true);
-            var config = TrainingConfig.Parse(trial, sha256 =>
-                Path.Combine(folder, CheckpointFolder.NetworkFile(sha256))
+            var config = TrainingConfig.Parse(trial, network =>
+                Path.Combine(folder, CheckpointFolder.NetworkFile(NetworkFields.HashOf(network)))
             );
 
             // Read and write images as in training, even if the image folder or the pack is gone.
@@ -151,7 +151,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             : Path.GetFullPath(given);
         if (
             given is null
-            && DatasetFields.SplitUpload(Config.Dataset.Path ?? "") is (var origin, not null)
+            && UploadName.Split(Config.Dataset.Path ?? "") is (var origin, not null)
             && !DatasetCatalog.Exists(path!)
         )
         {

@@ -75,8 +75,8 @@ internal sealed class SweepAdmission(
         var images =
             from one in DatasetFields.PathsIn(spec)
             where DatasetFields.IsUpload(one.Path)
-            select (one.Field, one.Path, DatasetFields.SplitUpload(one.Path).Sha256 + UploadedImages.Ending);
-        var networks = NetworkFields.ValuesIn(spec).Select(one => (one.Field, one.Value, $"{one.Value}.pt2"));
+            select (one.Field, one.Path, UploadName.Split(one.Path).Sha256 + UploadedImages.Ending);
+        var networks = NetworkFields.ValuesIn(spec).Select(one => (one.Field, one.Value, $"{NetworkFields.HashOf(one.Value)}.pt2"));
         foreach (var (field, value, name) in networks.Concat(images))
         {
             if (!UploadFolder.IsName(name) || !await uploads.Renew(name, cancel))
@@ -194,15 +194,15 @@ internal sealed class SweepAdmission(
             Refuse([
                 .. found
                     .Where(finding => finding.IsError)
-                    .Select(finding => new Violation(finding.Field, WithoutFiles(finding.Message))),
+                    .Select(finding => new Violation(finding.Field, WithNames(finding.Message))),
             ]);
         }
         catch (OperationCanceledException) when (!call.IsCancellationRequested) { }
 
         // The messages name the files by their hashes, which mean nothing to the caller.
-        string WithoutFiles(string message) =>
+        string WithNames(string message) =>
             networks.Aggregate(message, (text, network) =>
-                text.Replace(Path.GetFileName(options.NetworkFile(network)), "the network", StringComparison.Ordinal)
+                text.Replace(Path.GetFileName(options.NetworkFile(network)), UploadName.Split(network).Name, StringComparison.Ordinal)
             );
     }
 }

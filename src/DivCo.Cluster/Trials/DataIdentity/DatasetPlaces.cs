@@ -1,4 +1,5 @@
 using DivCo.Cluster.Options;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
@@ -31,7 +32,7 @@ internal sealed class DatasetPlaces(string sweepFolder)
         foreach (var path in given.Except(_places.Select(place => place.Name)))
         {
             var old = replaced.Find(place =>
-                DatasetFields.SplitUpload(place.Given).Origin == DatasetFields.SplitUpload(path).Origin
+                UploadName.Split(place.Given).Name == UploadName.Split(path).Name
             )
                 ?? replaced.Find(place =>
                     spec.Trial.Dataset?.Path == path
@@ -101,7 +102,7 @@ internal sealed class DatasetPlaces(string sweepFolder)
 
     /// <summary>Returns the file of an upload. Returns other paths unchanged.</summary>
     public string Resolve(string path) =>
-        DatasetFields.SplitUpload(path).Sha256 is { } sha256
+        UploadName.Split(path).Sha256 is { } sha256
             ? Path.GetFullPath(Path.Combine(sweepFolder, "..", UploadFolder.Name, sha256 + UploadedImages.Ending))
             : path;
 

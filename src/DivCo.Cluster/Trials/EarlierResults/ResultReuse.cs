@@ -31,7 +31,7 @@ internal static class ResultReuse
             training.ClearSteps();
         }
 
-        return training;
+        return NetworkFields.ReplaceValues(new SweepSpec { Trial = training }, NetworkFields.HashOf).Trial;
     }
 
     /// <summary>Tells users how a trial can continue from one whose results it can't reuse.</summary>

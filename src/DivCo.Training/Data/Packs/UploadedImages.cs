@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using DivCo.Protocol;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Rules;
 
 namespace DivCo.Training.Data.Packs;
 
@@ -106,7 +106,7 @@ public static class UploadedImages
                     : null;
             return
                 entries?.Values.All(one =>
-                    NetworkFields.IsHash(one?.Pack ?? "") && NetworkFields.IsHash(one!.Facts.Sha256)
+                    UploadName.IsHash(one?.Pack ?? "") && UploadName.IsHash(one!.Facts.Sha256)
                 ) == true
                 ? entries
                 : throw new JsonException("it's too large, or lacks a SHA-256");

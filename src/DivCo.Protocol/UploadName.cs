@@ -1,0 +1,23 @@
+namespace DivCo.Protocol;
+
+/// <summary>
+/// The value of a setting whose file or folder a client has sent: <c>resnet.pt2@sha256:...</c>. The hash identifies the content. The name is only
+/// for people, and servers never open it.
+/// </summary>
+public static class UploadName
+{
+    private const string Separator = "@sha256:";
+
+    public static string Join(string name, string sha256) => name + Separator + sha256;
+
+    /// <summary>Reverses <see cref="Join"/>. For any other text, returns the text and null.</summary>
+    public static (string Name, string? Sha256) Split(string value) =>
+        value.LastIndexOf(Separator, StringComparison.Ordinal) is >= 0 and var at
+        && value[(at + Separator.Length)..] is var sha256
+        && IsHash(sha256)
+            ? (value[..at], sha256)
+            : (value, null);
+
+    /// <summary>Returns true if a text is a SHA-256 in lower-case hexadecimal digits.</summary>
+    public static bool IsHash(string text) => text.Length == 64 && text.All(char.IsAsciiHexDigitLower);
+}
