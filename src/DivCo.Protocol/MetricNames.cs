@@ -23,6 +23,12 @@ public static class MetricNames
     /// <summary>Contrastive part of the generator loss, without its weight lambda_contra.</summary>
     public const string LossContra = "loss_contra";
 
+    /// <summary>Mean absolute distance between images and their translations there and back, without its weight. Only for task unpaired.</summary>
+    public const string LossCycle = "loss_cycle";
+
+    /// <summary>The same for their translations to their own domain.</summary>
+    public const string LossIdentity = "loss_identity";
+
     /// <summary>The R1 penalty, without its weight.</summary>
     public const string LossR1 = "loss_r1";
 

@@ -83,13 +83,15 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     private static long[] CountWeights(TrainingConfig config)
     {
         var model = config.Model;
-        if (config.Unpaired is null && (config.Paired is null || model.Generator is not null))
+        if (model.Generator is not null || (config.Unpaired is null && config.Paired is null))
         {
             return
             [
                 CountExported(model.Generator) ?? new Tasks.ClassConditional.Generator(model, 1).Parameters.Parameters,
                 CountExported(model.Discriminator)
                     ?? new Tasks.ClassConditional.Discriminator(model, 1).Parameters.Parameters,
+                CountExported(model.ReverseGenerator) ?? 0,
+                CountExported(model.ReverseDiscriminator) ?? 0,
             ];
         }
 

@@ -105,7 +105,7 @@ public sealed class GeneratedFileTests
     private static string Comment(SpecField field)
     {
         var values = NetworkFields.Contains($"trial.{field.Path}")
-            ? "Give the SHA-256 from TransferService instead of a file's path."
+            ? "Give NAME@sha256:HASH, with the hash from TransferService, instead of a file's path."
             : $"Values: {field.Rule.Allowed}.";
         var byDefault = field.Default is null ? "" : $" Default: {field.Default.Text}.";
         var only = field.When is null ? "" : $"  // Only {field.When.Text}.\n";

@@ -39,7 +39,7 @@ public sealed class FieldLimitTests
             TrainAndCountUpdates
         ),
         ["unpaired"] = (
-            "trial.steps trial.content_updates trial.lambda_kl trial.lambda_l1",
+            "trial.steps trial.content_updates trial.lambda_kl trial.lambda_l1 trial.lambda_identity",
             "task=unpaired dataset.name=sneakers-to-boots",
             TrainAndCountUpdates
         ),

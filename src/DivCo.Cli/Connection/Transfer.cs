@@ -37,7 +37,10 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             {
                 await using var file = File.OpenRead(path);
                 var sha256 = await UploadAsync(file, Path.ChangeExtension(Path.GetFileName(path), ".pt2"));
-                sent[path] = UploadName.Join(NetworkFields.ChooseName(path, files.ConvertAll(one => one.Value)), sha256);
+                sent[path] = UploadName.Join(
+                    NetworkFields.ChooseName(path, files.ConvertAll(one => one.Value)),
+                    sha256
+                );
             }
             catch (Exception e)
                 when (e

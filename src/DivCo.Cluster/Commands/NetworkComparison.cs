@@ -42,6 +42,8 @@ internal static class NetworkComparison
         "model.image_size",
         "model.input_channels",
         "model.latent_dim",
+        "model.reverse_discriminator",
+        "model.reverse_generator",
         "negatives",
         "shards.data",
     ];

@@ -126,7 +126,8 @@ internal sealed record ServerOptions
     public TrialFolders GetTrialFolders(TrialId trial) => TrialFolders.In(GetSweepFolder(trial.Sweep), trial.Index);
 
     /// <summary>Returns the path of a network that was exported from PyTorch. The file is named after the SHA-256 of its content.</summary>
-    public string NetworkFile(string value) => Path.Combine(Results, UploadFolder.Name, $"{NetworkFields.HashOf(value)}.pt2");
+    public string NetworkFile(string value) =>
+        Path.Combine(Results, UploadFolder.Name, $"{NetworkFields.HashOf(value)}.pt2");
 
     private Uri At(int port) => new($"{(Tls is null ? "http" : "https")}://{new IPEndPoint(Advertise, port)}");
 }

@@ -104,7 +104,10 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
                 {
                     { StructValue: { } inner } => Flatten($"{prefix}{field.Key}.", inner),
                     { ListValue: { } list } => [(prefix + field.Key, Value.ForString($"{list}"))],
-                    { HasStringValue: true } => [(prefix + field.Key, Value.ForString(UploadName.Split(field.Value.StringValue).Name))],
+                    { HasStringValue: true } =>
+                    [
+                        (prefix + field.Key, Value.ForString(UploadName.Split(field.Value.StringValue).Name)),
+                    ],
                     _ => [(prefix + field.Key, field.Value)],
                 }
             );

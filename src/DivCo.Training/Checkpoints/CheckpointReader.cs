@@ -1,4 +1,4 @@
-using DivCo.Training.Rules;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -157,7 +157,7 @@ internal static class CheckpointReader
     }
 
     private static bool IsNetwork(string name) =>
-        name.EndsWith(NetworkSuffix, StringComparison.Ordinal) && NetworkFields.IsHash(name[..^NetworkSuffix.Length]);
+        name.EndsWith(NetworkSuffix, StringComparison.Ordinal) && UploadName.IsHash(name[..^NetworkSuffix.Length]);
 
     /// <summary>Returns the reason why a manifest contradicts itself. Null if it doesn't.</summary>
     private static string? FindDamage(CheckpointManifest manifest)

@@ -33,7 +33,7 @@ public sealed record PairedConfig
         Default = 10.0,
         When = nameof(FieldConditions.Images),
         MayChange = true,
-        OtherNames = ["l1_weight"]
+        OtherNames = ["l1_weight", "lambda_cycle", "lambda_cyc"]
     )]
     public required double LambdaL1 { get; init; }
 

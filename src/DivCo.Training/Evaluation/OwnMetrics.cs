@@ -46,7 +46,9 @@ internal static class OwnMetrics
             var drawn = new HostTensor<float>(1, task.LatentDim);
             LatentAugmentation.DrawNormals(stream, 0, index, 0, drawn.Values);
             var (latents, (condition, real)) = (device.Upload(drawn), Read(index));
-            var generated = device.Evaluate(() => task.Generate(state, images is null ? index : 0, drawn.Tensor, condition));
+            var generated = device.Evaluate(() =>
+                task.Generate(state, images is null ? index : 0, drawn.Tensor, condition)
+            );
             var inputs = new LossInputs<Tensor>(generated, real, condition, latents).ByName();
             return ComputeDevice.Read<double>(device.Evaluate(() => metric.Sum(inputs)))[0];
         }

@@ -131,9 +131,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             call.Values.Clear();
             latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
             var given = input is null ? null : Upload(input);
-            var generated = task.Device.Evaluate(() =>
-                task.Generate(task.State, condition, call.Tensor, given)
-            );
+            var generated = task.Device.Evaluate(() => task.Generate(task.State, condition, call.Tensor, given));
             var unpadded = generated.narrow(0, 0, taken).narrow(2, 0, height).narrow(3, 0, width);
             ComputeDevice.Read(unpadded, images.AsSpan(first * length, taken * length));
         }

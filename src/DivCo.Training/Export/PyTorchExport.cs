@@ -47,12 +47,13 @@ public static class PyTorchExport
         }
 
         var own = config.Model.Exported.Select(network => network.Name).ToList();
-        if (config.Model.Generator is { } generator)
+        foreach (var (name, path) in config.Model.ExportedGenerators)
         {
-            File.WriteAllBytes(
-                Path.Combine(folder, Added("generator.graph.pt2")),
-                NetworkOutline.Read(generator).Bytes.Span
-            );
+            File.WriteAllBytes(Path.Combine(folder, Added($"{name}.graph.pt2")), NetworkOutline.Read(path).Bytes.Span);
+        }
+
+        if (config.Model.Generator is not null)
+        {
             File.WriteAllText(Path.Combine(folder, Added("README.md")), StateDictExport.Describe(snapshot.Step, own));
             return written;
         }

@@ -75,7 +75,7 @@ internal static class FieldConditions
         "if images are encoded into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle",
         trial =>
             (trial.Task == Tasks.Paired && trial.Model?.Architecture != "pix2pix" && HasOurNetworks(trial))
-            || (trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle"),
+            || IsCrossCycle(trial),
         "belongs to tasks that encode images into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle; remove it"
     );
 
@@ -115,22 +115,16 @@ internal static class FieldConditions
         "belongs to task: class_conditional; remove it"
     );
 
-    public static readonly FieldCondition Exportable = new(
-        "with tasks class_conditional and paired",
-        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired,
-        "belongs to tasks class_conditional and paired; remove it"
-    );
-
     public static readonly FieldCondition TrainedInTurns = new(
-        "with task: class_conditional, or with your own networks",
+        "with task: class_conditional, or with your own networks of task: paired",
         IsTrainedInTurns,
-        "belongs to task: class_conditional, or to your own networks; remove it"
+        "belongs to task: class_conditional, or to your own networks of task: paired; remove it"
     );
 
     public static readonly FieldCondition OwnEncoder = new(
-        "with the contrastive term of task: class_conditional, or of your own networks",
+        "with the contrastive term of task: class_conditional, or of your own networks of task: paired",
         trial => IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
-        "belongs to the contrastive term of task: class_conditional, or of your own networks; remove it"
+        "belongs to the contrastive term of task: class_conditional, or of your own networks of task: paired; remove it"
     );
 
     public static readonly FieldCondition OwnNetworks = new(
@@ -157,9 +151,21 @@ internal static class FieldConditions
         "belongs to task: unpaired; remove it"
     );
 
+    public static readonly FieldCondition BuiltInDomainNetworks = new(
+        "with the built-in networks of task: unpaired",
+        trial => trial.Task == Tasks.Unpaired && HasOurNetworks(trial),
+        "belongs to the built-in networks of task: unpaired; remove it"
+    );
+
+    public static readonly FieldCondition OwnDomainNetworks = new(
+        "with your own networks of task: unpaired",
+        trial => trial.Task == Tasks.Unpaired && !HasOurNetworks(trial),
+        "belongs to task: unpaired with model.generator and model.discriminator; remove it"
+    );
+
     public static readonly FieldCondition CrossCycle = new(
         "with task: unpaired and reconstruction: cross_cycle",
-        trial => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle",
+        IsCrossCycle,
         "belongs to task: unpaired with reconstruction: cross_cycle; remove it"
     );
 
@@ -178,6 +184,9 @@ internal static class FieldConditions
 
     public static bool IsPix2Pix(TrialSpec trial) =>
         trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
+
+    private static bool IsCrossCycle(TrialSpec trial) =>
+        trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle" && HasOurNetworks(trial);
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     private static bool IsTrainedInTurns(TrialSpec trial) =>

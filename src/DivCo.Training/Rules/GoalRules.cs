@@ -21,6 +21,8 @@ internal static class GoalRules
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
         (MetricNames.LossGp, "gradient_penalty above 0", trial => trial.GradientPenalty > 0),
         (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.LossCycle, "task: unpaired", FieldConditions.Domains.Holds),
+        (MetricNames.LossIdentity, "lambda_identity above 0", trial => trial.LambdaIdentity > 0),
         (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.NearestError, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),

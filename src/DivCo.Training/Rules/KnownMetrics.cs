@@ -18,6 +18,8 @@ public static class KnownMetrics
         LossAdv,
         .. DiversityTerms,
         LossL1,
+        LossCycle,
+        LossIdentity,
         LossKl,
         SamplesPerS,
         EnergyDistance,
@@ -44,6 +46,8 @@ public static class KnownMetrics
             LossR1 => "R1 penalty on the discriminator's gradient at real images, without its weight",
             LossGp => "gradient penalty of WGAN-GP, without its weight",
             LossL1 => "distance between images and their targets",
+            LossCycle => "distance between images and their translations there and back",
+            LossIdentity => "distance between images and their translations to their own domain",
             LossKl => "divergence of encoded latents from the normal distribution",
             SamplesPerS => "conditions that a trial trains on per second",
             EnergyDistance =>

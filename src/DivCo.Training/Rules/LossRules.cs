@@ -38,9 +38,12 @@ internal static class LossRules
             }
         }
 
-        if (NamesIn(spec, "losses").Count > 0 && space.Corners.Any(trial => trial.Task == Tasks.Unpaired))
+        if (NamesIn(spec, "losses").Count > 0 && space.Corners.Any(FieldConditions.BuiltInDomainNetworks.Holds.Invoke))
         {
-            yield return new("trial.losses", "task: unpaired takes no own losses; remove them");
+            yield return new(
+                "trial.losses",
+                "the built-in networks of task: unpaired take no own losses; remove them, or use your own networks"
+            );
         }
 
         if (!spec.Metric.HasGoal && NamesIn(spec, "metrics").Contains(spec.Metric.Name))

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Training.Rules;
 
@@ -18,6 +17,8 @@ public static class NetworkFields
     [
         "model.generator",
         "model.discriminator",
+        "model.reverse_generator",
+        "model.reverse_discriminator",
         "model.encoder",
         "evaluation.features",
         "evaluation.perceptual",
@@ -28,68 +29,18 @@ public static class NetworkFields
     /// <summary>Returns every network that a spec names, as a fixed or a searched value, with the path of its field.</summary>
     public static IEnumerable<(string Field, string Value)> ValuesIn(SweepSpec spec)
     {
-        foreach (var path in PathsIn(spec))
+        List<(string Field, string Value)> values = [];
+        Replace(spec, (field, value) =>
         {
-            if (
-                spec.Trial is not null
-                && ParameterPath.Get(spec.Trial, path) is string fixedValue
-                && IsNetwork(path, fixedValue)
-            )
-            {
-                yield return ($"trial.{path}", fixedValue);
-            }
-
-            if (spec.Parameters.TryGetValue(path, out var parameter))
-            {
-                for (var i = 0; i < parameter.Values.Count; i++)
-                {
-                    // Other rules reject values that aren't texts.
-                    if (
-                        parameter.Values[i].KindCase != Value.KindOneofCase.StringValue
-                        || !IsNetwork(path, parameter.Values[i].StringValue)
-                    )
-                    {
-                        continue;
-                    }
-
-                    yield return ($"parameters.{path}.values[{i}]", parameter.Values[i].StringValue);
-                }
-            }
-        }
+            values.Add((field, value));
+            return value;
+        });
+        return values;
     }
 
     /// <summary>Returns a copy of a spec in which <paramref name="other"/> replaces each value of these fields.</summary>
-    public static SweepSpec ReplaceValues(SweepSpec spec, Func<string, string> other)
-    {
-        var copy = spec.Clone();
-        foreach (var path in PathsIn(spec))
-        {
-            if (
-                copy.Trial is not null
-                && ParameterPath.Get(copy.Trial, path) is string fixedValue
-                && IsNetwork(path, fixedValue)
-            )
-            {
-                ParameterPath.Set(copy.Trial, path, other(fixedValue));
-            }
-
-            if (copy.Parameters.TryGetValue(path, out var parameter))
-            {
-                Value[] values =
-                [
-                    .. parameter.Values.Select(value =>
-                        value.KindCase == Value.KindOneofCase.StringValue && IsNetwork(path, value.StringValue)
-                            ? Value.ForString(other(value.StringValue))
-                            : value
-                    ),
-                ];
-                parameter.Values.Clear();
-                parameter.Values.Add(values);
-            }
-        }
-
-        return copy;
-    }
+    public static SweepSpec ReplaceValues(SweepSpec spec, Func<string, string> other) =>
+        Replace(spec, (_, value) => other(value));
 
     /// <summary>Returns true if a field of a spec names a network, such as <c>parameters.model.generator.values[0]</c>.</summary>
     public static bool Contains(string field) =>
@@ -109,7 +60,10 @@ public static class NetworkFields
         return Enumerable
             .Range(1, parts.Length)
             .Select(count => string.Join('/', parts[^count..]))
-            .FirstOrDefault(name => !all.Any(other => other != path && other.EndsWith($"/{name}", StringComparison.Ordinal)), path);
+            .FirstOrDefault(
+                name => !all.Any(other => other != path && other.EndsWith($"/{name}", StringComparison.Ordinal)),
+                path
+            );
     }
 
     /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and isn't a word such as <c>classifier</c>.</summary>
@@ -122,6 +76,30 @@ public static class NetworkFields
             $@"^({string.Join('|', words)}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
             $"{string.Join(", ", words)}, or the path of a .pt2 file"
         );
+
+    /// <param name="other">Gets a field and its network, and returns the new value.</param>
+    private static SweepSpec Replace(SweepSpec spec, Func<string, string, string> other)
+    {
+        var copy = spec.Clone();
+        foreach (var path in PathsIn(spec))
+        {
+            if (copy.Trial is not null && ParameterPath.Get(copy.Trial, path) is string file && IsNetwork(path, file))
+            {
+                ParameterPath.Set(copy.Trial, path, other($"trial.{path}", file));
+            }
+
+            // Other rules reject values that aren't texts.
+            foreach (var (i, value) in copy.Parameters.GetValueOrDefault(path)?.Values.Index() ?? [])
+            {
+                if (value.HasStringValue && IsNetwork(path, value.StringValue))
+                {
+                    value.StringValue = other($"parameters.{path}.values[{i}]", value.StringValue);
+                }
+            }
+        }
+
+        return copy;
+    }
 
     private static IEnumerable<string> PathsIn(SweepSpec spec) =>
         _paths.SelectMany(declared => ParameterPath.In(spec).Where(path => ParameterPath.Declared(path) == declared));

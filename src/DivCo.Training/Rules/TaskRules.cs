@@ -69,6 +69,14 @@ internal static class TaskRules
                 );
             }
 
+            if (FieldConditions.OwnDomainNetworks.Holds(trial))
+            {
+                yield return (
+                    "objective",
+                    $"CycleGAN has no encoder to recover latents with; use divco, mode_seeking or none, and no {objective.Weight}"
+                );
+            }
+
             if (isCycle)
             {
                 yield return (
@@ -116,11 +124,11 @@ internal static class TaskRules
             );
         }
 
-        if (trial.Task == Tasks.Paired && trial.Model.HasGenerator != trial.Model.HasDiscriminator)
+        if (trial.Task is Tasks.Paired or Tasks.Unpaired && trial.Model.HasGenerator != trial.Model.HasDiscriminator)
         {
             yield return (
                 "model",
-                "task: paired needs both a generator and a discriminator of your own, or neither; name both files, or remove the one that is set"
+                $"task: {trial.Task} needs both a generator and a discriminator of your own, or neither; name both files, or remove the one that is set"
             );
         }
     }

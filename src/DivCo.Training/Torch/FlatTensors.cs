@@ -160,7 +160,12 @@ internal sealed class TensorLayout
 /// </param>
 /// <param name="Masks">The random numbers of each layer with dropout or noise. Null in evaluation, or if there are none.</param>
 /// <param name="Latents">In evaluation, the latents in host memory, which determine the noise. Null to give all rows the same noise.</param>
-internal readonly record struct CallBuffers(FlatTensors? Kept, FlatTensors? Result, Tensor[]? Masks = null, Tensor? Latents = null);
+internal readonly record struct CallBuffers(
+    FlatTensors? Kept,
+    FlatTensors? Result,
+    Tensor[]? Masks = null,
+    Tensor? Latents = null
+);
 
 /// <summary>The buffers of a network, such as the running statistics of batch norm. They have no gradient, but each update changes them.</summary>
 /// <param name="Calls">Number of calls of the network in each shard. The statistics of these calls are averaged.</param>

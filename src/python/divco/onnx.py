@@ -18,6 +18,7 @@ import torch
 from safetensors.torch import load_file
 
 GRAPH = "generator.graph.pt2"
+DIRECTIONS = {"a_to_b.onnx": "generator", "b_to_a.onnx": "reverse_generator"}  # of your own networks in task unpaired
 LARGER = (2, 3)  # factors of height and width; they differ, so that the exporter doesn't assume square images
 TOLERANCE = 1e-3  # an eighth of the step between two 8-bit values in [-1, 1]
 
@@ -40,6 +41,9 @@ def export(folder, generator=None):
 
     If you trained your own generator, `generator` may be an instance of its class. It gets the trained weights, and replaces the graph in the folder.
     That graph has every size that your code read from an image as a constant, so the class may allow other sizes where the graph doesn't.
+    For the task unpaired, pass a pair: the generator from A to B, and the one from B to A.
+
+    A network with noise layers draws new noise in each call, so its images can't be compared with PyTorch's. That gives a warning.
 
     Raises ValueError if the folder has no generator, and RuntimeError if ONNX Runtime computes other images than PyTorch.
     """
@@ -96,12 +100,20 @@ def _built_in(folder, facts):
 
 def _own(folder, generator):
     """Like _built_in. The inputs keep the names, order and shapes that they have in the user's `forward`."""
-    program = _load_graph(folder / GRAPH)
+    files = DIRECTIONS if (folder / f"reverse_{GRAPH}").exists() else {"generator.onnx": "generator"}
+    instances = generator if isinstance(generator, (tuple, list)) else [generator] * len(files)
+    if generator is not None and len(set(instances)) != len(files):
+        raise ValueError(f"generator: expected one instance for each of {', '.join(files.values())}, found {len(set(instances))}")
+    return {file: _load_own(folder, name, instance) for (file, name), instance in zip(files.items(), instances)}
+
+
+def _load_own(folder, name, instance):
+    program = _load_graph(folder / f"{name}.graph.pt2")
     values = {node.name: node.meta["val"] for node in program.graph.find_nodes(op="placeholder")}
     inputs = {name: torch.zeros(_row_shape(values[name]), dtype=values[name].dtype) for name in program.graph_signature.user_inputs}
-    network = _in_evaluation(program) if generator is None else generator.eval()
-    network.load_state_dict(load_file(folder / "generator.safetensors"))
-    return {"generator.onnx": (network, inputs)}
+    network = _in_evaluation(program) if instance is None else instance.eval()
+    network.load_state_dict(load_file(folder / f"{name}.safetensors"))
+    return network, inputs
 
 
 def _load_graph(path):
@@ -157,6 +169,9 @@ def _convert(network, inputs):
     session = onnxruntime.InferenceSession(model.SerializeToString(), providers=["CPUExecutionProvider"])
     for batch in _batch(rows, 1, (1, 1)), _batch(rows, 3, scale[::-1]):
         found = session.run(None, {name: tensor.numpy() for name, tensor in zip(inputs, batch)})[0]
+        if any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node):
+            warnings.warn("the network draws noise, so the images of ONNX Runtime weren't compared with PyTorch's")
+            break
         error = (torch.from_numpy(found) - _run(network, batch)).abs().max().item()
         if not error <= TOLERANCE:
             raise RuntimeError(f"the images of ONNX Runtime and PyTorch differ by {error:.2g}, expected at most {TOLERANCE}; use the PyTorch model instead")

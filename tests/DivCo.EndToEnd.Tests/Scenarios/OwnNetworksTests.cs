@@ -252,7 +252,9 @@ public sealed class OwnNetworksTests
         var table = await scenario.Run("get", "names");
         Assert.Contains("model.generator=dropout.pt2", table.Output);
         Assert.DoesNotContain("@sha256", table.Output);
-        (await scenario.Run("generate", ended.Status.Trials[1].Checkpoint.Path, "--output-dir", "images")).MustSucceed();
+        (
+            await scenario.Run("generate", ended.Status.Trials[1].Checkpoint.Path, "--output-dir", "images")
+        ).MustSucceed();
 
         var again = await scenario.Submit(spec.Replace($"{_networks}/generator.pt2", renamed), "--id", "again");
         Assert.All((await again.WaitForSuccess()).Status.Trials, trial => Assert.NotNull(trial.Reused));

@@ -41,11 +41,37 @@ public sealed class NetworkFieldsTests
         Assert.Equal(network, NameOf(NetworkFields.ValuesIn(spec).Select(value => value.Field)));
         Assert.Equal(
             wrong,
-            NameOf(SweepSpecRules.Check(NetworkFields.ReplaceValues(spec, path => UploadName.Join(path, _hash))).Select(error => error.Field))
+            NameOf(
+                SweepSpecRules
+                    .Check(NetworkFields.ReplaceValues(spec, path => UploadName.Join(path, _hash)))
+                    .Select(error => error.Field)
+            )
         );
         Assert.Equal(wrong, NameOf(SweepSpecRules.Check(spec).Select(error => error.Field)));
 
         static string NameOf(IEnumerable<string> fields) => fields.SingleOrDefault("").Split('.')[^1];
+    }
+
+    [Theory]
+    [InlineData(
+        """ "model": {"generator": "g", "discriminator": "d", "reverse_generator": "f"}, "lambda_identity": 0.5""",
+        ""
+    )]
+    [InlineData(""" "model": {"generator": "g", "discriminator": "d"}, "losses": {"vgg": {"file": "a"}}""", "")]
+    [InlineData(""" "model": {"generator": "g"}""", "trial.model")]
+    [InlineData(""" "model": {"reverse_generator": "f"}""", "trial.model.reverse_generator")]
+    [InlineData(
+        """ "model": {"generator": "g", "discriminator": "d"}, "reconstruction": "cycle" """,
+        "trial.reconstruction"
+    )]
+    [InlineData(
+        """ "model": {"generator": "g", "discriminator": "d"}, "objective": "latent_regression" """,
+        "trial.objective"
+    )]
+    public void Task_unpaired_takes_own_networks_but_no_settings_of_the_built_in_ones(string trial, string wrong)
+    {
+        var spec = Specs.Of($$"""{"name": "n", "trial": {"task": "unpaired", {{trial}} } }""");
+        Assert.Equal(wrong, string.Join(' ', SweepSpecRules.Check(spec).Select(violation => violation.Field)));
     }
 
     [Fact]
@@ -81,7 +107,14 @@ public sealed class NetworkFieldsTests
     [Fact]
     public void Files_keep_their_names_and_the_folders_that_distinguish_them()
     {
-        string[] paths = ["/nets/resnet.pt2", "/nets/wide/unet.pt2", "/nets/deep/unet.pt2", "/deep/unet.pt2", "/nets/net.pt2"];
+        string[] paths =
+        [
+            "/nets/resnet.pt2",
+            "/nets/wide/unet.pt2",
+            "/nets/deep/unet.pt2",
+            "/deep/unet.pt2",
+            "/nets/net.pt2",
+        ];
         Assert.Equal(
             ["resnet.pt2", "wide/unet.pt2", "nets/deep/unet.pt2", "/deep/unet.pt2", "net.pt2"],
             paths.Select(path => NetworkFields.ChooseName(path, paths))

@@ -41,6 +41,8 @@ public sealed class SweepDefaultsTests
                 "model.encoder",
                 "model.generator",
                 "model.input_channels",
+                "model.reverse_discriminator",
+                "model.reverse_generator",
                 "optimizer.decay_from",
                 "origin",
                 "reconstruction",

@@ -4,6 +4,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Data.Folders;
+using DivCo.Training.Tests.Golden;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
@@ -154,6 +155,29 @@ public sealed class OnnxExportTests : IDisposable
             TestTrials.Modes
         );
         Run(Convert, $"""check("generator.onnx", {inputs})""");
+    }
+
+    [Theory]
+    [InlineData("a_to_b.onnx")]
+    [InlineData("b_to_a.onnx")]
+    public void Own_generators_of_two_domains_generate_the_same_images(string file)
+    {
+        Export(CycleTaskTests.Config(), UnpairedTrials.Waves, file == "a_to_b.onnx" ? 0 : UnpairedTrials.Waves.CountA);
+        Run(Convert, $"""check("{file}", inputs=image, latents=latents)""");
+    }
+
+    [Fact]
+    public void A_generator_with_noise_keeps_its_noise()
+    {
+        using var source = new TemporaryFolder();
+        var (config, data) = PaperStepTests.Export("stylegan2", source);
+        Export(config, data);
+        Run(
+            Convert,
+            """session = onnxruntime.InferenceSession("generator.onnx")""",
+            """one, other = (session.run(None, dict(z=latents, labels=numpy.eye(4, dtype="float32")[labels]))[0] for _ in range(2))""",
+            "assert one.shape == (len(latents), 1, 32, 32) and (one != other).any()"
+        );
     }
 
     [Fact]

@@ -19,21 +19,18 @@ public sealed class PaperStepTests : IDisposable
     [Theory]
     [InlineData("acgan", 1e-4)]
     [InlineData("biggan", 1e-4)]
+    [InlineData("cyclegan", 1e-4)]
+    [InlineData("diverse_cyclegan", 1e-4)]
     [InlineData("pix2pix", 1e-4)]
     [InlineData("spade", 1e-4)]
+    [InlineData("stylegan2", 1e-4)]
     [InlineData("wgan_gp", 1e-4)]
     public void A_step_is_that_of_the_paper_and_one_and_two_workers_give_one_hash(string name, double gradientLimit)
     {
-        Python.Require("torch");
-        foreach (var file in Directory.GetFiles(GoldenTrial.PathOf("Papers")))
-        {
-            File.Copy(file, Path.Combine(_folder, Path.GetFileName(file)));
-        }
-
-        Python.Run(_folder, $"import paper, {name}; paper.export({name})");
-        var trial = GoldenTrial.Read(Path.Combine(_folder, $"{name}.yaml"));
+        var trial = Export(name, _folder);
         Assert.All(Directory.GetFiles(_folder, "*.pt2"), file => Assert.Null(NetworkCheck.Run(file)));
-        Assert.Empty(TrialNetworkCheck.Run(trial.Config, dataRoot: null));
+        var linearOutputs = name == "stylegan2" ? 1 : 0;
+        Assert.Equal(linearOutputs, TrialNetworkCheck.Run(trial.Config, dataRoot: null).Count);
 
         // This device keeps the inputs of a step, so that PyTorch can get the same images and random numbers.
         var task = TaskCatalog.Create(trial.Config, trial.Data, ComputeDeviceTests.LikeGpu);
@@ -51,6 +48,19 @@ public sealed class PaperStepTests : IDisposable
         TestContext.Current.TestOutputHelper!.WriteLine($"state after {trial.Config.Steps} steps: {alone}");
         Assert.Equal(alone, Train(trial, workers: 2, ActivationMemory.AllShards));
         Assert.Equal(alone, Train(trial, workers: 1, ActivationMemory.OneShard));
+    }
+
+    /// <summary>Exports a GAN's networks into a folder, and returns its trial.</summary>
+    internal static GoldenTrial Export(string name, string folder)
+    {
+        Python.Require("torch");
+        foreach (var file in Directory.GetFiles(GoldenTrial.PathOf("Papers")))
+        {
+            File.Copy(file, Path.Combine(folder, Path.GetFileName(file)));
+        }
+
+        Python.Run(folder, $"import paper, {name}; paper.export({name})");
+        return GoldenTrial.Read(Path.Combine(folder, $"{name}.yaml"));
     }
 
     public void Dispose() => Directory.Delete(_folder, recursive: true);

@@ -3,6 +3,8 @@ using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
+using DivCo.Training.Tests.Checkpoints;
+using DivCo.Training.Tests.Golden;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -42,6 +44,21 @@ public sealed class StepGraphTests : NullGpuTest
     {
         await Graphs_give_the_same_checkpoints_and_losses("own losses");
         await One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results("own losses");
+    }
+
+    [Theory]
+    [InlineData("stylegan2")]
+    [InlineData("diverse_cyclegan")]
+    [Trait("speed", "long")]
+    public async Task Graphs_get_new_noise_and_masks_in_each_step(string name)
+    {
+        using var folder = new TemporaryFolder();
+        var (config, data) = PaperStepTests.Export(name, folder);
+        var trial = new GpuTrial(config with { Steps = 4, ReportEvery = 1 }, data);
+        var (expected, before) = (await WithoutGraphs(trial), Counters(1));
+        Assert.Equal(expected, (await trial.Train(_ => Gpu(1), 1)).Results);
+        Assert.NotEqual(0, (Counters(1) - before).GraphLaunches);
+        Assert.Equal(0, PrecisionScope.ReadsWhileHeld);
     }
 
     /// <summary>Some ranks have only negatives, slices lie across processes, and the ranks disagree about graphs.</summary>

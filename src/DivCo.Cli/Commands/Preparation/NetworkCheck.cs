@@ -71,7 +71,9 @@ internal static class NetworkCheck
         }
 
         // The comparison repeats some errors of the tests.
-        var violations = found.DistinctBy(one => one.Message).ToLookup(one => one.IsError, one => new Violation(one.Field, one.Message));
+        var violations = found
+            .DistinctBy(one => one.Message)
+            .ToLookup(one => one.IsError, one => new Violation(one.Field, one.Message));
         return file.With(violations[true], violations[false]);
     }
 

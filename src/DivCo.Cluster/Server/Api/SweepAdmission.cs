@@ -76,7 +76,9 @@ internal sealed class SweepAdmission(
             from one in DatasetFields.PathsIn(spec)
             where DatasetFields.IsUpload(one.Path)
             select (one.Field, one.Path, UploadName.Split(one.Path).Sha256 + UploadedImages.Ending);
-        var networks = NetworkFields.ValuesIn(spec).Select(one => (one.Field, one.Value, $"{NetworkFields.HashOf(one.Value)}.pt2"));
+        var networks = NetworkFields
+            .ValuesIn(spec)
+            .Select(one => (one.Field, one.Value, $"{NetworkFields.HashOf(one.Value)}.pt2"));
         foreach (var (field, value, name) in networks.Concat(images))
         {
             if (!UploadFolder.IsName(name) || !await uploads.Renew(name, cancel))
@@ -202,7 +204,11 @@ internal sealed class SweepAdmission(
         // The messages name the files by their hashes, which mean nothing to the caller.
         string WithNames(string message) =>
             networks.Aggregate(message, (text, network) =>
-                text.Replace(Path.GetFileName(options.NetworkFile(network)), UploadName.Split(network).Name, StringComparison.Ordinal)
+                text.Replace(
+                    Path.GetFileName(options.NetworkFile(network)),
+                    UploadName.Split(network).Name,
+                    StringComparison.Ordinal
+                )
             );
     }
 }

@@ -31,9 +31,7 @@ internal sealed class DatasetPlaces(string sweepFolder)
         Dictionary<string, string> moved = [];
         foreach (var path in given.Except(_places.Select(place => place.Name)))
         {
-            var old = replaced.Find(place =>
-                UploadName.Split(place.Given).Name == UploadName.Split(path).Name
-            )
+            var old = replaced.Find(place => UploadName.Split(place.Given).Name == UploadName.Split(path).Name)
                 ?? replaced.Find(place =>
                     spec.Trial.Dataset?.Path == path
                     || (LastName(place.Name) == LastName(path) && !DatasetCatalog.Exists(place.Given))

@@ -105,9 +105,8 @@ public static class UploadedImages
                     ? JsonSerializer.Deserialize<Dictionary<string, Entry>>(file, JsonSerializerOptions.Strict)
                     : null;
             return
-                entries?.Values.All(one =>
-                    UploadName.IsHash(one?.Pack ?? "") && UploadName.IsHash(one!.Facts.Sha256)
-                ) == true
+                entries?.Values.All(one => UploadName.IsHash(one?.Pack ?? "") && UploadName.IsHash(one!.Facts.Sha256))
+                == true
                 ? entries
                 : throw new JsonException("it's too large, or lacks a SHA-256");
         }

@@ -129,7 +129,12 @@ internal sealed class ClassConditionalTask : GanTask
         var parameters = state.Single(tensors => tensors.Layout == generator.Parameters);
         var statistics = state.SingleOrDefault(tensors => tensors.Layout == generator.Statistics);
         return GenerateInCalls(_config.Model, latents, rows =>
-                generator.Forward(parameters.Constants, new CallBuffers(statistics, Result: null, Latents: rows), Device.Upload(rows), LatentRows.Repeat(input, rows.shape[0]))
+                generator.Forward(
+                    parameters.Constants,
+                    new CallBuffers(statistics, Result: null, Latents: rows),
+                    Device.Upload(rows),
+                    LatentRows.Repeat(input, rows.shape[0])
+                )
             )
             .MoveToOuterDisposeScope();
     }

@@ -7,14 +7,20 @@ namespace DivCo.Training.Tasks.ClassConditional;
 
 /// <summary>A generator exported from PyTorch. It takes latents followed by labels, or an image followed by latents.</summary>
 /// <param name="condition">Shape of one condition: [classes], or [C, H, W].</param>
+/// <param name="name">Name of the network's field below <c>model</c>, and in checkpoints.</param>
 /// <exception cref="TrainingConfigException">The file isn't a generator for this task, or doesn't fit the trial. The message says why.</exception>
-internal sealed class ExportedGenerator(string file, ModelConfig model, long[] condition, ComputeDevice device)
-    : IGenerator
+internal sealed class ExportedGenerator(
+    string file,
+    ModelConfig model,
+    long[] condition,
+    ComputeDevice device,
+    string name = "generator"
+) : IGenerator
 {
     public ExportedNetwork Network { get; } =
         ExportedNetwork.Open(
             file,
-            "generator",
+            name,
             model,
             device,
             inputs: InOrder(

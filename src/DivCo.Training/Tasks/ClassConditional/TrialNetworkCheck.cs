@@ -18,7 +18,12 @@ public static class TrialNetworkCheck
     /// <exception cref="TrainingConfigException">A network or the data doesn't fit the trial. The message has a line for each error.</exception>
     /// <exception cref="DatasetException">The data set can't be opened on this machine.</exception>
     /// <exception cref="System.Runtime.InteropServices.ExternalException">The device has failed, or is out of memory.</exception>
-    public static IReadOnlyList<string> Run(TrainingConfig config, string? dataRoot, ComputeDevice? device = null, HashSet<string>? unusable = null)
+    public static IReadOnlyList<string> Run(
+        TrainingConfig config,
+        string? dataRoot,
+        ComputeDevice? device = null,
+        HashSet<string>? unusable = null
+    )
     {
         var model = config.Model;
         var (condition, hasAttributes) = config.Unpaired is null
@@ -27,26 +32,21 @@ public static class TrialNetworkCheck
         var hasOneRow = config.BatchSize == config.DataShards;
         var place = (device ?? ComputeDevice.Cpu).WithPrecision(config.Precision);
         using var terms = new DiversityTerms(config);
-        var hasOneLatent = terms.SecondCode == SecondCode.None && (terms.Contrast is null || config.ContrastEvery > 1);
+        var hasOneLatent =
+            config.Unpaired is not null
+            || (terms.SecondCode == SecondCode.None && (terms.Contrast is null || config.ContrastEvery > 1));
         List<string> errors = [],
             warnings = [];
-        CheckNetwork(
-            "generator",
-            model.Generator,
-            file => new ExportedGenerator(file, model, condition, place).Network,
-            hasOneRow && hasOneLatent
-        );
-        CheckNetwork(
-            "encoder",
-            model.Encoder,
-            file => new ExportedEncoder(file, model, place).Network,
-            getsOneRow: false
-        );
         var outputs =
             model.Discriminator is null && config.Task == Rules.Tasks.ClassConditional
                 ? new Discriminator(model, (int)condition[0]).OutputShapes
                 : null;
-        CheckNetwork("discriminator", model.Discriminator, OpenDiscriminator, hasOneRow);
+
+        // If one file serves for both directions, report its errors once.
+        foreach (var (name, file) in model.Exported.DistinctBy(network => (network.Name.Split('_')[^1], network.File)))
+        {
+            Check($"trial.model.{name}", file, () => CheckNetwork(name, file));
+        }
 
         // If the discriminator can't be opened, it's unknown what the losses would get.
         foreach (var file in model.Discriminator is null || outputs is not null ? config.Losses : [])
@@ -61,10 +61,17 @@ public static class TrialNetworkCheck
 
         return errors.Count == 0 ? warnings : throw new TrainingConfigException(string.Join('\n', errors));
 
-        ExportedNetwork OpenDiscriminator(string file)
+        ExportedNetwork OpenDiscriminator(string name, string file)
         {
-            var discriminator = new ExportedDiscriminator(file, model, condition, place, config.HasPenalty);
-            var start = $"trial.model.discriminator: {Path.GetFileName(file)}";
+            var discriminator = new ExportedDiscriminator(
+                file,
+                model,
+                config.Unpaired is null ? condition : [],
+                place,
+                config.HasPenalty,
+                name
+            );
+            var start = $"trial.model.{name}: {Path.GetFileName(file)}";
             outputs = discriminator.OutputShapes;
             if (discriminator.Network.IgnoresCondition && condition is [> 1] && config.Losses.Count == 0)
             {
@@ -76,31 +83,42 @@ public static class TrialNetworkCheck
             return discriminator.RequireFeatures(terms.NeedsTrunk(model)).Network;
         }
 
-        void CheckNetwork(string name, string? file, Func<string, ExportedNetwork> open, bool getsOneRow) =>
-            Check($"trial.model.{name}", file, () =>
+        ExportedNetwork CheckNetwork(string name, string file)
+        {
+            var role = name.Split('_')[^1];
+            var (network, getsOneRow) = role switch
             {
-                var network = open(file!);
-                CheckRows(config, terms, network.RowMultiple);
-                warnings.AddRange(
-                    network.LastNodes
-                        .Select(last => FindWarning(name, last, config.Adversarial))
-                        .OfType<string>()
-                        .Select(warning => $"trial.model.{name}: {Path.GetFileName(file)} {warning}")
-                        .Take(1)
-                );
-                if (IsUnusable(file!))
-                {
-                    return network;
-                }
+                "generator" => (
+                    new ExportedGenerator(file, model, condition, place, name).Network,
+                    hasOneRow && hasOneLatent
+                ),
+                "encoder" => (new ExportedEncoder(file, model, place).Network, false),
+                _ => (OpenDiscriminator(name, file), hasOneRow),
+            };
+            CheckRows(config, terms, network.RowMultiple);
+            if (
+                network
+                    .LastNodes.Select(last => FindWarning(role, last, config.Adversarial))
+                    .OfType<string>()
+                    .FirstOrDefault() is
+                { } warning
+            )
+            {
+                warnings.Add($"trial.model.{name}: {Path.GetFileName(file)} {warning}");
+            }
 
-                if (getsOneRow)
-                {
-                    NetworkCheck.RunOneRow(file!);
-                }
+            if (getsOneRow && !IsUnusable(file))
+            {
+                NetworkCheck.RunOneRow(file);
+            }
 
-                NetworkCheck.RunLikeTraining(network, place, withR1: config.HasPenalty && name == "discriminator");
-                return network;
-            });
+            if (!IsUnusable(file))
+            {
+                NetworkCheck.RunLikeTraining(network, place, withR1: config.HasPenalty && role == "discriminator");
+            }
+
+            return network;
+        }
 
         void CheckLoss(LossFile file, LossInputs<long[]> shapes, bool isMetric) => Check(file.Field, file.Path, () =>
             {
@@ -116,9 +134,9 @@ public static class TrialNetworkCheck
 
         bool IsUnusable(string file) => unusable?.Contains(file) == true;
 
-        void Check(string field, string? file, Func<ExportedNetwork> run)
+        void Check(string field, string file, Func<ExportedNetwork> run)
         {
-            if (file is null || (IsUnusable(file) && !File.Exists(file)))
+            if (IsUnusable(file) && !File.Exists(file))
             {
                 return;
             }
@@ -159,8 +177,8 @@ public static class TrialNetworkCheck
     }
 
     /// <summary>Returns a warning about a network's last operator, without the name of its file. Null if there is none.</summary>
-    private static string? FindWarning(string name, Node last, AdversarialForm form) =>
-        (name.Split('_')[^1], last.Operator.TrimEnd('_')) switch
+    private static string? FindWarning(string role, Node last, AdversarialForm form) =>
+        (role, last.Operator.TrimEnd('_')) switch
         {
             ("generator", not ("tanh" or "hardtanh" or "clamp" or "clip")) =>
                 "doesn't end in tanh, but real images are in [-1, 1]. It trains as it is; pictures, metrics and divco generate clamp its images to that range",

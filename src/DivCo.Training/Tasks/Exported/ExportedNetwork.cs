@@ -120,7 +120,8 @@ internal sealed class ExportedNetwork
             found.ThrowIfAny();
         }
 
-        RowMultiple = first < 0 ? 1 : _graph.SizesOf(_graph.Inputs[first]).FirstOrDefault()?.AsExpr?.Split().Factor ?? 1;
+        RowMultiple =
+            first < 0 ? 1 : _graph.SizesOf(_graph.Inputs[first]).FirstOrDefault()?.AsExpr?.Split().Factor ?? 1;
         _functions = _compiled.GetOrAdd(TorchScript, text => new Lazy<jit.CompilationUnit>(() => jit.compile(text)));
 
         Func<Arguments, Tensor> ArgumentOf(InputSpec spec)
@@ -245,8 +246,7 @@ internal sealed class ExportedNetwork
         (string Name, long[] Shape)[] inputs,
         (string Name, long[]? Shape)[]? outputs,
         bool isForR1 = false
-    ) =>
-        Explain($"trial.model.{name}", file, () =>
+    ) => Explain($"trial.model.{name}", file, () =>
         {
             var (archive, faults) = (ExportedArchive.Read(file), new NetworkFaults());
             var network = new ExportedNetwork(archive, name, device, model.AreDrawn, null, isForR1, faults);
@@ -275,7 +275,11 @@ internal sealed class ExportedNetwork
 
     /// <summary>Prepares the network for the inputs of a task, and checks its outputs. Returns this network.</summary>
     /// <inheritdoc cref="Open" path="/param"/>
-    public ExportedNetwork Fit((string Name, long[] Shape)[] inputs, (string Name, long[]? Shape)[]? outputs, NetworkFaults? faults = null)
+    public ExportedNetwork Fit(
+        (string Name, long[] Shape)[] inputs,
+        (string Name, long[]? Shape)[]? outputs,
+        NetworkFaults? faults = null
+    )
     {
         TaskInputs = inputs;
         faults ??= new NetworkFaults();
@@ -329,6 +333,11 @@ internal sealed class ExportedNetwork
         }
     }
 
+    /// <summary>Draws the random numbers of all layers for one training call, in host memory.</summary>
+    /// <inheritdoc cref="RandomLayer.Draw" path="/param"/>
+    public Tensor[] Draw(PhiloxStream stream, int time, IReadOnlyList<SampleRow> rows) =>
+        [.. Dropouts.Select((layer, number) => layer.Draw(stream, number, time, rows))];
+
     /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>
     public string FindLayer(ExternalException error) => TorchScriptWriter.FindLayer(_graph, error);
 
@@ -337,7 +346,9 @@ internal sealed class ExportedNetwork
         var role = IsLoss ? "loss" : _prefix.Split('_')[^1];
         if (role != "discriminator" && RowMultiple > 1)
         {
-            faults.Add($"it takes rows in groups of {RowMultiple}, which only a discriminator may; make it take any number");
+            faults.Add(
+                $"it takes rows in groups of {RowMultiple}, which only a discriminator may; make it take any number"
+            );
         }
 
         if (role is not ("generator" or "discriminator") && Dropouts.Any(layer => layer.IsNoise))
@@ -361,10 +372,18 @@ internal sealed class ExportedNetwork
             ? [.. ComputeDevice.Read<float>(latents.to(float32)).Chunk((int)length).Select(RowOf)]
             : new SampleRow[count];
         var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
-        return [.. Dropouts.Where(layer => layer.IsNoise).Select((layer, i) => _device.Upload(layer.Draw(stream, i, time: 0, rows)))];
+        return
+        [
+            .. Dropouts
+                .Where(layer => layer.IsNoise)
+                .Select((layer, i) => _device.Upload(layer.Draw(stream, i, time: 0, rows))),
+        ];
 
         static SampleRow RowOf(float[] latent) =>
-            new(BitConverter.ToInt32(SHA256.HashData(MemoryMarshal.AsBytes(latent.AsSpan()))) & int.MaxValue, SampleRow.Query);
+            new(
+                BitConverter.ToInt32(SHA256.HashData(MemoryMarshal.AsBytes(latent.AsSpan()))) & int.MaxValue,
+                SampleRow.Query
+            );
     }
 
     private Tensor[] Run(string function, Arguments call, Tensor[] masks) =>

@@ -236,10 +236,7 @@ public static class NetworkCheck
         using var scope = NewDisposeScope();
         SampleRow[] samples = [.. Enumerable.Range(0, rows).Select(row => new SampleRow(row, SampleRow.Query))];
         var stream = new PhiloxStream(0, StreamPurpose.GeneratorDropout);
-        Tensor[] masks =
-        [
-            .. network.Dropouts.Select((layer, i) => device.Upload(layer.Draw(stream, i, time: 0, samples))),
-        ];
+        var masks = Array.ConvertAll(network.Draw(stream, time: 0, samples), device.Upload);
         test(parameters, new CallBuffers(buffers, changes) { Masks = masks.Length == 0 ? null : masks });
     }
 

@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using TorchSharp;
@@ -79,12 +80,18 @@ internal sealed class DiversityUpdate(
     {
         var back =
             config.Unpaired!.Reconstruction == Reconstruction.Cycle
-                ? TranslateBack(reals, images, slice)
+                ? Reconstruct(reals, other =>
+                    (order.Queries(images[(int)other]), inputs.ContentNoise(other, EncoderCall.Translations, slice))
+                )
                 : Layers.Number(latents, 0);
-        return _sums.Compute(images, latents, order, back);
+        var same =
+            config.Unpaired.LambdaIdentity > 0
+                ? Reconstruct(reals, other => (reals[(int)Translation.OtherDomain(other)], null))
+                : Layers.Number(latents, 0);
+        return _sums.Compute(images, latents, order, back, same);
     }
 
-    private Tensor Translate(Domain domain, Tensor images, Tensor noise, Tensor latents, LatentRows? order = null) =>
+    private Tensor Translate(Domain domain, Tensor images, Tensor? noise, Tensor latents, LatentRows? order = null) =>
         Translation.Generate(
             domain,
             networks.ContentEncoderParameters.Leaves,
@@ -95,23 +102,15 @@ internal sealed class DiversityUpdate(
             order
         );
 
-    /// <summary>
-    /// Translates the images of the queries back to their original domain, with latent 0. Returns the sum of the absolute differences between the
-    /// results and the original images of both domains.
-    /// </summary>
-    private Tensor TranslateBack(Tensor[] reals, Tensor[] images, int slice) =>
+    /// <summary>Translates images to each domain with latent 0, and returns the sum of the absolute differences from its original images.</summary>
+    /// <param name="sources">Returns the images that are translated from a domain, and the noise of their contents.</param>
+    private Tensor Reconstruct(Tensor[] reals, Func<Domain, (Tensor Images, Tensor? Noise)> sources) =>
         _both
             .Select(domain =>
             {
-                var other = Translation.OtherDomain(domain);
+                var (images, noise) = sources(Translation.OtherDomain(domain));
                 var latents = networks.Device.Zeros([inputs.Samples, config.Model.LatentDim], networks.Type);
-                var found = Translate(
-                    domain,
-                    images[(int)other].narrow(0, 0, inputs.Samples),
-                    inputs.ContentNoise(other, EncoderCall.Translations, slice),
-                    latents
-                );
-                return Distance.Sum(found, reals[(int)domain]);
+                return Distance.Sum(Translate(domain, images, noise, latents), reals[(int)domain]);
             })
             .Aggregate(Layers.Add);
 
@@ -153,7 +152,8 @@ internal sealed class DiversitySums(
 
     private const int Adversarial = 1,
         Cycle = 2,
-        Diversity = 3;
+        Identity = 3,
+        Diversity = 4;
 
     public int Length => Diversity + (2 * terms.Length);
 
@@ -162,13 +162,14 @@ internal sealed class DiversitySums(
     /// <param name="latents">The latents that the images were generated from. Both domains share them.</param>
     /// <param name="order">The order of latents and images.</param>
     /// <param name="back">The sum of the absolute differences between images and their cycle reconstructions.</param>
-    public Tensor Compute(Tensor[] images, Tensor latents, LatentRows order, Tensor back)
+    /// <param name="same">The same for images that were translated to their own domain.</param>
+    public Tensor Compute(Tensor[] images, Tensor latents, LatentRows order, Tensor back, Tensor same)
     {
         var adversarialSum = Layers.Add(
             AdversarialLossSum(Domain.A, images[0], order),
             AdversarialLossSum(Domain.B, images[1], order)
         );
-        var sums = stack([Layers.Number(latents, inputs.Samples), adversarialSum, back]);
+        var sums = stack([Layers.Number(latents, inputs.Samples), adversarialSum, back, same]);
         return terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
 
         Tensor Shown(Domain domain) =>
@@ -198,11 +199,26 @@ internal sealed class DiversitySums(
             );
         }
 
+        using var elements = (config.Model.Channels * config.Model.ImageSize.Pixels).ToScalar();
         if (config.Unpaired!.Reconstruction == Reconstruction.Cycle)
         {
-            using var elements = (config.Model.Channels * config.Model.ImageSize.Pixels).ToScalar();
             losses.Add(
-                new("loss_cycle", config.Unpaired.LambdaL1, Layers.Mean(statistics[Cycle].div(elements), samples))
+                new(
+                    MetricNames.LossCycle,
+                    config.Unpaired.LambdaL1,
+                    Layers.Mean(statistics[Cycle].div(elements), samples)
+                )
+            );
+        }
+
+        if (config.Unpaired.LambdaIdentity > 0)
+        {
+            losses.Add(
+                new(
+                    MetricNames.LossIdentity,
+                    config.Unpaired.IdentityWeight,
+                    Layers.Mean(statistics[Identity].div(elements), samples)
+                )
             );
         }
 

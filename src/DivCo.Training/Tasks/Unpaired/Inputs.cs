@@ -65,6 +65,35 @@ internal sealed class DomainSampler(ulong seed, int countA, int countB, int size
     }
 }
 
+/// <summary>The images of a trial's batches. A batch has twice as many images of each domain as a step has conditions.</summary>
+internal sealed class DomainBatches(TrainingConfig config, ImageDomains dataset)
+{
+    private readonly DomainSampler _sampler = new(config.Seed, dataset.CountA, dataset.CountB, 2 * config.BatchSize);
+    private readonly AugmentationStream _augmentations = new(config.Seed);
+
+    /// <summary>Returns consecutive images of a batch, [count, C, H, W], in host memory.</summary>
+    public Tensor Read(Domain domain, int batch, int first, int count)
+    {
+        var images = new HostTensor<float>([count, .. dataset.ImageSize.Shape(dataset.Channels)]);
+        for (var i = 0; i < count; i++)
+        {
+            var index = _sampler.Index(domain, batch, first + i);
+            var augmentation = _augmentations.Draw(batch, first + i, (int)domain);
+            var image = images.Values.Slice(i * dataset.ImageLength, dataset.ImageLength);
+            if (domain == Domain.A)
+            {
+                dataset.CopyA(index, augmentation, image);
+            }
+            else
+            {
+                dataset.CopyB(index, augmentation, image);
+            }
+        }
+
+        return images.Tensor;
+    }
+}
+
 /// <summary>One of the two sets of images that the task translates between.</summary>
 internal enum Domain
 {
@@ -107,9 +136,8 @@ internal sealed class StepInputs(
     InputFeed feed
 )
 {
-    private readonly DomainSampler _sampler = new(config.Seed, dataset.CountA, dataset.CountB, 2 * config.BatchSize);
+    private readonly DomainBatches _images = new(config, dataset);
     private readonly int _batches = Math.Max(1, config.Unpaired!.ContentUpdates);
-    private readonly AugmentationStream _augmentations = new(config.Seed);
     private readonly PhiloxStream _contentNoise = new(config.Seed, StreamPurpose.ContentNoise);
     private readonly PhiloxStream _attributeNoise = new(config.Seed, StreamPurpose.PosteriorNoise);
     private readonly Dictionary<int, Tensor> _noiseOnDevice = [];
@@ -205,32 +233,9 @@ internal sealed class StepInputs(
 
     private Tensor Images(Domain domain, int number, int slice, int first) =>
         feed.GetOrCreate(("images", domain, number, slice, first), step =>
-                [Fill(domain, checked((step * _batches) + number), slice, first)]
+                [_images.Read(domain, checked((step * _batches) + number), first + (slice * Samples), Samples)]
             )[0]
             .to(networks.Type);
-
-    private Tensor Fill(Domain domain, int batch, int slice, int first)
-    {
-        var images = new HostTensor<float>([Samples, .. dataset.ImageSize.Shape(dataset.Channels)]);
-        var values = images.Values;
-        for (var i = 0; i < Samples; i++)
-        {
-            var position = first + (slice * Samples) + i;
-            var index = _sampler.Index(domain, batch, position);
-            var augmentation = _augmentations.Draw(batch, position, (int)domain);
-            var image = values.Slice(i * dataset.ImageLength, dataset.ImageLength);
-            if (domain == Domain.A)
-            {
-                dataset.CopyA(index, augmentation, image);
-            }
-            else
-            {
-                dataset.CopyB(index, augmentation, image);
-            }
-        }
-
-        return images.Tensor;
-    }
 
     private Tensor Noise(PhiloxStream stream, Domain domain, int call, int slice, params long[] shape) =>
         feed.GetOrCreate((stream, domain, call, slice), step => [Fill(step, stream, domain, call, slice, shape)])[0]

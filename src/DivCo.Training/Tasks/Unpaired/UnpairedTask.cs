@@ -8,7 +8,7 @@ namespace DivCo.Training.Tasks.Unpaired;
 
 /// <summary>
 /// Translates images between two domains, and needs no image pairs for training. The method is DRIT (Lee et al., ECCV 2018), the third task in the
-/// DivCo paper (Liu et al., CVPR 2021). Every image of both domains is a condition. A translation keeps the content of the image, and gets its
+/// DivCo paper (Liu et al., CVPR 2021). A translation keeps the content of the image, and gets its
 /// appearance from the latent.
 /// </summary>
 /// <remarks>
@@ -17,10 +17,9 @@ namespace DivCo.Training.Tasks.Unpaired;
 /// update trains the content encoder and the generator on images with random latents. With cycle reconstruction, a step trains only the image
 /// discriminators, and then the content encoder and the generator on images with random latents.
 /// </remarks>
-internal sealed class UnpairedTask : GanTask
+internal sealed class UnpairedTask : DomainTask
 {
     private readonly TrainingConfig _config;
-    private readonly ImageDomains _dataset;
     private readonly UnpairedNetworks _networks;
     private readonly StepInputs _inputs;
     private readonly ShardCodes _codes;
@@ -29,9 +28,9 @@ internal sealed class UnpairedTask : GanTask
 
     /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
     public UnpairedTask(TrainingConfig config, ImageDomains dataset, ComputeDevice device, ScalarType? type = null)
-        : base(device)
+        : base(dataset, device)
     {
-        (_config, _dataset) = (config, dataset);
+        _config = config;
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
         _networks = new UnpairedNetworks(config, device, type ?? float32);
         _inputs = new StepInputs(config, dataset, Grid, _networks, Inputs);
@@ -86,18 +85,6 @@ internal sealed class UnpairedTask : GanTask
     public override IReadOnlyList<FlatTensors> Generating =>
         [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
 
-    /// <summary>Number of conditions: the images of domain A, which are translated to B, followed by those of domain B, which are translated to A.</summary>
-    public override int Conditions => _dataset.CountA + _dataset.CountB;
-
-    /// <summary>
-    /// The conditions in a sample picture. Half of the rows show images of A, the other half those of B, regardless of the sizes of the domains.
-    /// </summary>
-    public override IReadOnlyList<int> PictureConditions =>
-        [
-            .. EvenlySpread(_dataset.CountA, LargestPicture / 2),
-            .. EvenlySpread(_dataset.CountB, LargestPicture / 2).Select(image => _dataset.CountA + image),
-        ];
-
     public override int LatentDim => _config.Model.LatentDim;
 
     public override void Begin(int step)
@@ -115,21 +102,6 @@ internal sealed class UnpairedTask : GanTask
         {
             pass.Dispose();
         }
-    }
-
-    public override Tensor ConditionImage(int condition)
-    {
-        var image = new HostTensor<float>(_dataset.ImageSize.Shape(_dataset.Channels));
-        if (condition < _dataset.CountA)
-        {
-            _dataset.CopyA(condition, Augmentation.None, image.Values);
-        }
-        else
-        {
-            _dataset.CopyB(condition - _dataset.CountA, Augmentation.None, image.Values);
-        }
-
-        return Device.Upload(image);
     }
 
     public override Tensor Generate(
@@ -166,8 +138,6 @@ internal sealed class UnpairedTask : GanTask
         _terms.Dispose();
         _networks.Dispose();
     }
-
-    private Domain TargetOf(int condition) => condition < _dataset.CountA ? Domain.B : Domain.A;
 
     private DiscriminatorLoss EncodedLoss(Domain domain, string loss) =>
         new(

@@ -11,6 +11,7 @@ the latents, conditions and real images of shard 0 and batch 0.
 """
 import json
 import pathlib
+import re
 
 import torch
 
@@ -39,6 +40,11 @@ def update(optimizer, total, losses, **networks):
         f"gradient{number}.{prefix}.{name}": weight.grad.flatten().tolist()
         for prefix, network in networks.items() for name, weight in network.named_parameters()})
     optimizer.step()
+
+
+def join_updates():
+    """Records the updates so far as a single one. Our step has only one update if no gradient depends on an earlier update."""
+    _results[:] = [{re.sub(r"\d+", "0", name, count=1): values for update in _results for name, values in update.items()}]
 
 
 def use_masks(network, masks):

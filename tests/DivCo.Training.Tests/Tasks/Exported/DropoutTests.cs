@@ -10,7 +10,9 @@ namespace DivCo.Training.Tests.Tasks.Exported;
 /// <summary>Tests of dropout layers in exported networks. Their masks come from the trial's random numbers.</summary>
 public sealed class DropoutTests
 {
-    private static readonly RandomLayer _layer = RandomLayer.Find(GraphOf("dropout", 0.25, """{"as_int": 50}, {"as_int": 3}"""))[0];
+    private static readonly RandomLayer _layer = RandomLayer.Find(
+        GraphOf("dropout", 0.25, """{"as_int": 50}, {"as_int": 3}""")
+    )[0];
 
     [Fact]
     public void A_sample_has_the_same_masks_in_whichever_shard_it_is()

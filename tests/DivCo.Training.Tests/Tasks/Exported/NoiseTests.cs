@@ -47,21 +47,35 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
         using var parameters = InitialWeights.Create(network.Parameters, 0, ComputeDevice.Cpu);
         SampleRow[] rows = [.. Enumerable.Range(0, Rows).Select(sample => new SampleRow(sample, 0))];
         var draw = Assert.Single(network.Dropouts).Draw(new(1, StreamPurpose.GeneratorDropout), 0, time: 0, rows);
-        foreach (var masks in (Tensor[]?[])[[draw], null])
+        foreach (
+            var masks in (Tensor[]?[])
+                [
+                    [draw],
+                    null,
+                ]
+        )
         {
             var images = Generate(masks);
             Assert.Equal(images, Generate(masks));
-            Assert.Equal(name == "shared" ? 1 : Rows, images.Chunk(Pixels).DistinctBy(image => string.Join(' ', image)).Count());
+            Assert.Equal(
+                name == "shared" ? 1 : Rows,
+                images.Chunk(Pixels).DistinctBy(image => string.Join(' ', image)).Count()
+            );
 
             // Four standard errors
-            var (mean, error) = (images.Average(), 4 * moments[1] / Math.Sqrt(name == "shared" ? Pixels : images.Length));
+            var (mean, error) = (
+                images.Average(),
+                4 * moments[1] / Math.Sqrt(name == "shared" ? Pixels : images.Length)
+            );
             Assert.Equal(moments[0], mean, error);
             Assert.Equal(moments[1], Math.Sqrt(images.Average(value => Math.Pow(value - mean, 2))), error);
         }
 
         float[] Generate(Tensor[]? masks) =>
             ComputeDevice.Read<float>(
-                network.Call(parameters.Constants, new(null, null, masks), eye(Rows, 10), eye(Rows, 4))[0]
+                network.Call(parameters.Constants, new(null, null, masks, eye(Rows, 10)), eye(Rows, 10), eye(Rows, 4))[
+                    0
+                ]
             );
     }
 
@@ -75,7 +89,10 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
         using var task = TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu);
         var images = ComputeDevice.Read<float>(task.Generate(task.State, 0, eye(3, 10)));
         Assert.Equal((-1f, 1f), (images.Min(), images.Max()));
-        Assert.Equal(images[Pixels..], ComputeDevice.Read<float>(task.Generate(task.State, 0, eye(3, 10).narrow(0, 1, 2))));
+        Assert.Equal(
+            images[Pixels..],
+            ComputeDevice.Read<float>(task.Generate(task.State, 0, eye(3, 10).narrow(0, 1, 2)))
+        );
     }
 
     [Theory]
@@ -92,7 +109,13 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
             ExportedTrainingTests.Train(config, workers: 2, memory: ActivationMemory.OneShard)
         );
 
-        Assert.Mentions(Refuse(config with { BatchSize = 12 }), "trial.model.discriminator", "4", "6 rows", "shards.data");
+        Assert.Mentions(
+            Refuse(config with { BatchSize = 12 }),
+            "trial.model.discriminator",
+            "4",
+            "6 rows",
+            "shards.data"
+        );
         Assert.Mentions(Refuse(config with { ContrastEvery = 4 }), "contrast_every: 1", "negatives");
         Assert.Empty(TrialNetworkCheck.Run(config with { ContrastEvery = 4, Negatives = 3 }, dataRoot: null));
 
