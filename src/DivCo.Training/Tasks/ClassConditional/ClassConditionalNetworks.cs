@@ -14,7 +14,7 @@ internal interface IGenerator
     /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
     TensorLayout Statistics { get; }
 
-    IReadOnlyList<RandomLayer> Dropouts => [];
+    IReadOnlyList<RandomLayer> RandomLayers => [];
 
     /// <param name="latents">[rows, latent dim].</param>
     /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
@@ -35,7 +35,7 @@ internal interface IDiscriminator
     /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
     TensorLayout Statistics { get; }
 
-    IReadOnlyList<RandomLayer> Dropouts => [];
+    IReadOnlyList<RandomLayer> RandomLayers => [];
 
     /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
     long[] TrunkShape { get; }

@@ -36,7 +36,7 @@ internal sealed class ExportedGenerator(
 
     public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<RandomLayer> Dropouts => Network.Dropouts;
+    public IReadOnlyList<RandomLayer> RandomLayers => Network.RandomLayers;
 
     public Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -114,7 +114,7 @@ internal sealed class ExportedDiscriminator : IDiscriminator
 
     public TensorLayout Statistics => Network.Buffers;
 
-    public IReadOnlyList<RandomLayer> Dropouts => Network.Dropouts;
+    public IReadOnlyList<RandomLayer> RandomLayers => Network.RandomLayers;
 
     public long[] TrunkShape => _features is { } output ? Network.FeatureShape(output) : [0, 1, 1];
 

@@ -90,7 +90,7 @@ internal sealed class ShardTensors : IDisposable
         new(
             _networks.DiscriminatorStatistics,
             NewBatchStatistics(_networks.Discriminator.Statistics),
-            _masks(purpose, _networks.Discriminator.Dropouts)
+            _masks(purpose, _networks.Discriminator.RandomLayers)
         );
 
     /// <summary>
@@ -125,7 +125,7 @@ internal sealed class ShardTensors : IDisposable
                 new CallBuffers(
                     _networks.GeneratorStatistics,
                     _generatorStatistics,
-                    _masks(StreamPurpose.GeneratorDropout, generator.Dropouts)
+                    _masks(StreamPurpose.GeneratorDropout, generator.RandomLayers)
                 ),
                 Latents,
                 Rows.Expand(Conditions)

@@ -114,7 +114,7 @@ internal sealed class ExportedNetwork
             );
         }
 
-        found.Try(() => Dropouts = RandomLayer.Find(_graph));
+        found.Try(() => RandomLayers = RandomLayer.Find(_graph));
         if (faults is null)
         {
             found.ThrowIfAny();
@@ -185,7 +185,7 @@ internal sealed class ExportedNetwork
     public string TorchScript { get; private set; } = "";
 
     /// <summary>The layers with dropout or noise. A training call needs random numbers for each.</summary>
-    public IReadOnlyList<RandomLayer> Dropouts { get; private set; } = [];
+    public IReadOnlyList<RandomLayer> RandomLayers { get; private set; } = [];
 
     /// <summary>The rows of a call must be a multiple of this number, such as the group size of minibatch deviation.</summary>
     public int RowMultiple { get; }
@@ -336,7 +336,7 @@ internal sealed class ExportedNetwork
     /// <summary>Draws the random numbers of all layers for one training call, in host memory.</summary>
     /// <inheritdoc cref="RandomLayer.Draw" path="/param"/>
     public Tensor[] Draw(PhiloxStream stream, int time, IReadOnlyList<SampleRow> rows) =>
-        [.. Dropouts.Select((layer, number) => layer.Draw(stream, number, time, rows))];
+        [.. RandomLayers.Select((layer, number) => layer.Draw(stream, number, time, rows))];
 
     /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>
     public string FindLayer(ExternalException error) => TorchScriptWriter.FindLayer(_graph, error);
@@ -351,7 +351,7 @@ internal sealed class ExportedNetwork
             );
         }
 
-        if (role is not ("generator" or "discriminator") && Dropouts.Any(layer => layer.IsNoise))
+        if (role is not ("generator" or "discriminator") && RandomLayers.Any(layer => layer.IsNoise))
         {
             faults.Add("it draws noise, which only generators and discriminators may; remove the noise");
         }
@@ -363,7 +363,7 @@ internal sealed class ExportedNetwork
     /// </summary>
     private Tensor[] DrawNoise(Tensor? latents, long count)
     {
-        if (!Dropouts.Any(layer => layer.IsNoise))
+        if (!RandomLayers.Any(layer => layer.IsNoise))
         {
             return [];
         }
@@ -374,7 +374,7 @@ internal sealed class ExportedNetwork
         var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
         return
         [
-            .. Dropouts
+            .. RandomLayers
                 .Where(layer => layer.IsNoise)
                 .Select((layer, i) => _device.Upload(layer.Draw(stream, i, time: 0, rows))),
         ];

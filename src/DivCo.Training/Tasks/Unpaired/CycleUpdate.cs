@@ -201,7 +201,11 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
             changes = _changes[(shard, buffers)] = new FlatTensors(buffers.Layout, buffers.Device);
         }
 
-        return new(buffers, changes, network.Dropouts.Count == 0 ? [] : _feed.GetOrCreate((call, target, shard), Draw));
+        return new(
+            buffers,
+            changes,
+            network.RandomLayers.Count == 0 ? [] : _feed.GetOrCreate((call, target, shard), Draw)
+        );
 
         Tensor[] Draw(int step)
         {
