@@ -37,7 +37,7 @@ EVALUATION = {
 def export(folder, generator=None):
     """Writes generator.onnx into `folder`, or a_to_b.onnx and b_to_a.onnx for the task unpaired. Returns the paths.
 
-    The batch size is free. Height and width are free if the network takes an image and accepts a larger one.
+    The batch size is free, unless a warning says that it's 1. Height and width are free if the network takes an image and accepts a larger one.
 
     If you trained your own generator, `generator` may be an instance of its class. It gets the trained weights, and replaces the graph in the folder.
     That graph has every size that your code read from an image as a constant, so the class may allow other sizes where the graph doesn't.
@@ -61,7 +61,11 @@ def export(folder, generator=None):
         raise ValueError(f"{folder} has neither generator.py nor {GRAPH}; expected a folder that `divco export` wrote")
 
     for name, (network, inputs) in networks.items():
-        model = _convert(network, inputs)
+        try:
+            model = _convert(network, inputs, has_free_rows=True)
+        except torch.onnx.OnnxExporterError:  # StyleGAN2's convolutions may have a group for each row, but ONNX needs a fixed number of groups
+            model = _convert(network, inputs, has_free_rows=False)
+            warnings.warn(f"{name} takes exactly one row, because ONNX can't express this network for any number of rows")
         onnx.helper.set_model_props(model, about)
         onnx.save(model, folder / name)
     return [folder / name for name in networks]
@@ -148,17 +152,17 @@ def _in_evaluation(program):
     return traced
 
 
-def _convert(network, inputs):
+def _convert(network, inputs, has_free_rows):
     """Returns the ONNX model of a network, after comparing its images with PyTorch's."""
     rows = list(inputs.values())
     scale = LARGER if _takes_larger_images(network, rows) else (1, 1)
-    free = {0: "rows"}
+    free = {0: "rows"} if has_free_rows else {}
     shapes = [{**free, 2: "height", 3: "width"} if scale != (1, 1) and _is_image(row) else free for row in rows]
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", ".*The axis name")  # inputs share the axis "rows" on purpose
         program = torch.onnx.export(
             _Call(network, lambda generate, *given: generate(*given)),
-            _batch(rows, 2, scale),
+            _batch(rows, 2 if has_free_rows else 1, scale),
             input_names=list(inputs),
             output_names=["images"],
             dynamic_shapes=(tuple(shapes),),
@@ -167,7 +171,7 @@ def _convert(network, inputs):
         )
     model = program.model_proto
     session = onnxruntime.InferenceSession(model.SerializeToString(), providers=["CPUExecutionProvider"])
-    for batch in _batch(rows, 1, (1, 1)), _batch(rows, 3, scale[::-1]):
+    for batch in _batch(rows, 1, (1, 1)), _batch(rows, 3 if has_free_rows else 1, scale[::-1]):
         found = session.run(None, {name: tensor.numpy() for name, tensor in zip(inputs, batch)})[0]
         if any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node):
             warnings.warn("the network draws noise, so the images of ONNX Runtime weren't compared with PyTorch's")

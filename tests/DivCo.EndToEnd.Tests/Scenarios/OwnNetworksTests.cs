@@ -236,7 +236,7 @@ public sealed class OwnNetworksTests
     [Trait("speed", "long")]
     public async Task Searched_networks_keep_their_names_and_a_renamed_file_is_not_trained_again()
     {
-        await using var scenario = new Scenario();
+        await using var scenario = new Scenario { TakesEarlierResults = true };
         await scenario.Server("north");
         var renamed = Path.Combine(scenario.Folder, "renamed.pt2");
         File.Copy(Path.Combine(_networks, "generator.pt2"), renamed);

@@ -175,8 +175,8 @@ public sealed class OnnxExportTests : IDisposable
         Run(
             Convert,
             """session = onnxruntime.InferenceSession("generator.onnx")""",
-            """one, other = (session.run(None, dict(z=latents, labels=numpy.eye(4, dtype="float32")[labels]))[0] for _ in range(2))""",
-            "assert one.shape == (len(latents), 1, 32, 32) and (one != other).any()"
+            """one, other = (session.run(None, dict(z=latents[:1], labels=numpy.eye(4, dtype="float32")[:1]))[0] for _ in range(2))""",
+            "assert one.shape == (1, 1, 32, 32) and (one != other).any()"
         );
     }
 
