@@ -10,6 +10,7 @@ namespace DivCo.Cli.Commands;
 internal static class InstallTorchCommand
 {
     private const string Pip = "pip";
+    private static readonly string[] _libtorch = ["--override-channels", "-c", "conda-forge", "libtorch=2.10=*_mkl_*"];
 
     public static readonly Option<string> Installer = new("--with")
     {
@@ -33,18 +34,7 @@ internal static class InstallTorchCommand
             string[] command =
                 installer == Pip
                     ? ["python3", "-m", Pip, "install", "--upgrade", "--target", folder, "torch==2.10.0"]
-                    :
-                    [
-                        installer,
-                        "create",
-                        "-y",
-                        "-p",
-                        folder,
-                        "--override-channels",
-                        "-c",
-                        "conda-forge",
-                        "libtorch=2.10=*_mkl_*",
-                    ];
+                    : [installer, "create", "-y", "-p", folder, .. _libtorch];
             terminal.WriteInfo(string.Join(' ', command));
             if (await ForegroundProcess.RunAsync(command[0], command[1..], cancel) != ExitCode.Ok)
             {
