@@ -1,21 +1,25 @@
-"""Python client of DivCo.Cluster: submits sweeps, waits for them, and returns trials as data frames and pictures for notebooks.
+"""Trains and tunes conditional GANs. docs/python.md is the guide.
 
     import divco
 
-    sweep = divco.Client().submit("sweep.yaml")
-    sweep.wait()
-    sweep.trials().plot.scatter("params.tau", "value")
-    sweep.history(0)["loss_g"].plot()
-    sweep.picture(0)
+    sweep = divco.run("photos", generator=G, discriminator=D, parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)
+    sweep.best.load_into(G)
+
+The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs them.
 """
-import importlib
+import typing
 
-__all__ = ["Checkpoint", "Client", "Picture", "Sweep", "write_pack"]
+from ._run import int_log_uniform, int_uniform, log_uniform, run, uniform
+from ._sweep import Picture, Sweep, Trial
 
+__all__ = ["Picture", "Sweep", "Trial", "int_log_uniform", "int_uniform", "log_uniform", "run", "uniform", "write_pack"]
 
-def __getattr__(name):
-    """Imports the client on first use, so that the modules for PyTorch and packs work without gRPC and the generated code."""
-    if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    module = "packs" if name == "write_pack" else "client"
-    return getattr(importlib.import_module(f"{__name__}.{module}"), name)
+if typing.TYPE_CHECKING:
+    from .packs import write_pack
+else:
+    def __getattr__(name):
+        if name != "write_pack":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from .packs import write_pack
+
+        return write_pack

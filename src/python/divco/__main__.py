@@ -1,0 +1,4 @@
+"""`python -m divco` is the command `divco`, for environments that aren't on the path."""
+from ._program import main
+
+main()

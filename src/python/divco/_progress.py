@@ -1,0 +1,104 @@
+"""Shows a running sweep: as a table and a picture in a notebook, and as the program's lines anywhere else."""
+import base64
+import html
+import math
+import re
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ._program import Json, write_remark
+
+_MOST_ROWS = 20
+_TABLE_PAUSE, _PICTURE_PAUSE = 1, 5     # seconds between two updates
+_ENDED = ("stopped", "succeeded", "failed")
+
+
+class Progress:
+    def __init__(self, id: str, is_shown: bool, fetch_picture: Callable[[Json], bytes | None]):
+        self._is_drawn = is_shown and _is_notebook()
+        self._shows_events = is_shown and not self._is_drawn
+        self._event = re.compile(rf"{id}(/\d+)? (step|checkpoint|queued|running|paused|stopping|stopped|succeeded|failed)\b")
+        self._fetch_picture = fetch_picture
+        self._outputs: dict[str, Any] = {}
+        self._table_at = self._picture_at = -math.inf
+        self._sample = ""
+
+    def remark(self, line: str) -> None:
+        if self._shows_events or not self._event.match(line):
+            write_remark(line)
+
+    def update(self, sweep: Json) -> None:
+        if not self._is_drawn or "status" not in sweep:
+            return
+        status, now = sweep["status"], time.monotonic()
+        has_ended = read_state(status) in _ENDED
+        if has_ended or now > self._table_at + _TABLE_PAUSE:
+            self._table_at = now
+            self._draw("table", {"text/html": render_table(sweep), "text/plain": f"{sweep['id']} {read_state(status)}: {status['reason']}"})
+
+        trial = min((trial for trial in status["trials"] if trial["sample"]), key=_order, default=None)
+        if trial and trial["sample"] != self._sample and (has_ended or now > self._picture_at + _PICTURE_PAUSE):
+            self._picture_at = now
+            if png := self._fetch_picture(trial):
+                self._sample = trial["sample"]
+                self._draw("caption", {"text/plain": f"trial {read_index(trial)}, {trial['sample'].rpartition('/')[2].removesuffix('.png')}"})
+                self._draw("picture", {"image/png": base64.b64encode(png).decode()})
+
+    def _draw(self, name: str, content: Json) -> None:
+        if name in self._outputs:
+            self._outputs[name].update(content, raw=True)
+        else:
+            from IPython.display import display
+
+            self._outputs[name] = display(content, raw=True, display_id=True)
+
+
+def render_table(sweep: Json) -> str:
+    """Returns HTML with the state of a sweep, its running trials and its best ones."""
+    status, searched = sweep["status"], sorted(sweep["spec"]["parameters"])
+    rows = [_render_row("th", ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"]]), "loss_d", "loss_g", ""])]
+    for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
+        parameters, metrics = read_parameters(trial), trial["metrics"]
+        values = [*map(parameters.get, searched), trial.get("value"), metrics.get("loss_d"), metrics.get("loss_g")]
+        remark = trial["waiting"] or trial["remark"] or trial.get("collapse", {}).get("reason") or trial["reason"]
+        bar = f'<progress value="{trial["step"]:d}" max="{trial["steps"]:d}"></progress>'
+        label = str(read_index(trial))
+        if trial["id"] == status["best"]:
+            label += " (best)"
+        elif read_index(trial) in status.get("tied", []):
+            label += " (tied)"
+        rows.append(_render_row("td", [label, read_state(trial), f"{trial['step']}/{trial['steps']}", bar, *map(_format, values), _format(remark)]))
+    return f"<p><b>{_format(sweep['id'])}</b> {read_state(status)}: {_format(status['reason'])}</p><table>{''.join(rows)}</table>"
+
+
+def read_state(status: Json) -> str:
+    return str(status["state"]).removeprefix("STATE_").lower()
+
+
+def read_index(trial: Json) -> int:
+    return int(trial["id"].rpartition("/")[2])
+
+
+def read_parameters(trial: Json) -> Json:
+    """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
+    return {path: value.partition("@sha256:")[0] if isinstance(value, str) else value for path, value in sorted(trial["parameters"].items())}
+
+
+def _order(trial: Json) -> tuple[bool, float]:
+    return read_state(trial) != "running", trial.get("rank", math.inf)
+
+
+def _format(value: object) -> str:
+    if value is None:
+        return ""
+    return f"{value:.4g}" if isinstance(value, float) else html.escape(str(value))
+
+
+def _render_row(tag: str, cells: list[str]) -> str:
+    return f"<tr>{''.join(f'<{tag}>{cell}</{tag}>' for cell in cells)}</tr>"
+
+
+def _is_notebook() -> bool:
+    return "IPython" in sys.modules and hasattr(sys.modules["IPython"].get_ipython(), "kernel")

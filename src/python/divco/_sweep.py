@@ -1,0 +1,249 @@
+"""Sweeps and their trials. Each method runs a command of the program."""
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import os
+import pathlib
+import tempfile
+from typing import TYPE_CHECKING, Any
+
+from . import _spec
+from ._program import AnyPath, Json, call, execute, to_options
+from ._progress import Progress, read_index, read_parameters, read_state, render_table
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
+    from torch.nn import Module
+
+OWN_FILES = ".divco/python"
+"""The folder, below the results, with the sweep files and the networks that this package writes."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Picture:
+    """A PNG file in memory. Notebooks display it."""
+
+    png: bytes = dataclasses.field(repr=False)
+
+    def save(self, path: AnyPath) -> None:
+        pathlib.Path(path).write_bytes(self.png)
+
+    def _repr_png_(self) -> bytes:
+        return self.png
+
+
+class Sweep:
+    """A sweep in a folder of results, or on a cluster. `sweep[3]` is one of its trials.
+
+    Its methods raise the program's messages: as ValueError for wrong arguments, as LookupError for something that doesn't exist,
+    as ConnectionError if the cluster doesn't answer, and otherwise as RuntimeError.
+    """
+
+    def __init__(self, sweep: AnyPath, *, server: str | None = None, devices: str | None = None, progress: bool = True):
+        """Opens a sweep by its folder, such as "results/photos-3fa9c1", or with `server` by its id. `devices` and `progress` are as for `run`."""
+        self._folder = pathlib.Path(os.path.abspath(os.path.expanduser(sweep)))
+        self._server, self._devices, self._progress = server, devices, progress
+        self._place = to_options(server=server) or to_options(results=self._folder.parent)
+        self.id = self._folder.name
+        if server is None:
+            (self._folder / "spec.yaml").stat()
+        else:
+            self._get()
+
+    def __repr__(self) -> str:
+        status = self._get()["status"]
+        return f"<{self.id} {read_state(status)}: {status['reason']}>"
+
+    def _repr_html_(self) -> str:
+        return render_table(self._get())
+
+    def __getitem__(self, index: int) -> Trial:
+        return Trial(self, self._call("get", f"{self.id}/{index}"))
+
+    __iter__ = None     # otherwise, Python would count up until __getitem__ fails; use trials().index
+
+    @property
+    def state(self) -> str:
+        """One of queued, running, stopping, stopped, succeeded and failed."""
+        return read_state(self._get()["status"])
+
+    @property
+    def best(self) -> Trial:
+        """The best trial so far. Raises LookupError if no trial has a value yet."""
+        status = self._get()["status"]
+        for trial in status["trials"]:
+            if trial["id"] == status["best"]:
+                return Trial(self, trial)
+        raise LookupError(f"no trial of {self.id} has a value yet: {status['reason']}")
+
+    def trials(self) -> DataFrame:
+        """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric as value.
+
+        To find the best trials, sort by rank (1 is the best). Values of different steps can't be compared, and a collapsed trial may have a good one.
+        """
+        import pandas
+
+        trials = [Trial(self, trial) for trial in self._get()["status"]["trials"]]
+        rows = [{
+            "state": trial.state, "rank": trial.rank, "value": trial.value, "step": trial.step,
+            **{f"params.{name}": value for name, value in trial.parameters.items()},
+            **{f"metrics.{name}": value for name, value in trial.metrics.items()},
+            "reason": trial.reason,
+        } for trial in trials]
+        return pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
+
+    def generate(self, folder: AnyPath | None = None, **options: Any) -> Picture:
+        """Generates images with the best trial; see `Trial.generate`."""
+        return self.best.generate(folder, **options)
+
+    def export(self, folder: AnyPath) -> list[pathlib.Path]:
+        """Exports the networks of the best trial; see `Trial.export`."""
+        return self.best.export(folder)
+
+    def wait(self) -> Sweep:
+        """Shows the progress of a sweep that trains elsewhere, until it has ended. If you interrupt this call, the sweep trains on."""
+        follow(self.id, self._server, self._progress, "watch", self.id, *self._place)
+        return self
+
+    def stop(self) -> Sweep:
+        """Stops a sweep that trains elsewhere, and waits until its trials have saved checkpoints."""
+        self._call("stop", self.id)
+        return self.wait()
+
+    def resume(self, *, inexact: bool = False, fresh: bool = False, wait: bool = True) -> Sweep:
+        """Continues the sweep from its checkpoints, and waits until it has ended. On a cluster, `wait=False` returns at once.
+
+        Checkpoints from other hardware need a decision: `inexact` continues from them anyway, and `fresh` sets them aside and starts at step 0.
+        """
+        decision = to_options(inexact=inexact, fresh=fresh)
+        if self._server is None:
+            return self._train(self._folder / "spec.yaml", *decision)
+        if decision or self.state in ("stopped", "failed"):
+            self._call("resume", self.id, *decision)
+        return self.wait() if wait else self
+
+    def extend(self, trials: int = 0, *, hours: float | None = None, wait: bool = True) -> Sweep:
+        """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`."""
+        if self._server is not None:
+            self._call("extend", self.id, *to_options(trials=trials or None, hours=hours))
+            return self.wait() if wait else self
+        spec = _spec.read(self._folder / "spec.yaml")
+        spec["limits"]["max_trials"] += trials
+        if hours is not None:
+            spec["limits"]["max_hours"] = hours
+        return self._train(_spec.write(spec, self._folder.parent / OWN_FILES / f"{self.id}.json"), "--extend")
+
+    def download(self, results: AnyPath = "results") -> Sweep:
+        """Copies a sweep from its cluster into a folder of results, and returns the copy."""
+        if self._server is None:
+            raise ValueError(f"{self.id} is already on this machine, in {self._folder}")
+        return Sweep(self._call("download", self.id, *to_options(to=results))["path"], progress=self._progress)
+
+    def _train(self, file: pathlib.Path, *options: str) -> Sweep:
+        follow(self.id, None, self._progress, "run", file, *to_options(id=self.id, devices=self._devices), *self._place, *options)
+        return self
+
+    def _get(self) -> Json:
+        return self._call("get", self.id)
+
+    def _call(self, *arguments: AnyPath) -> Json:
+        return call(*arguments, *self._place)
+
+
+class Trial:
+    """A trial of a sweep. Its attributes are those of the moment when it was read.
+
+    Methods with `step` use the last checkpoint by default. Give the step of another kept checkpoint, or "best".
+    """
+
+    def __init__(self, sweep: Sweep, status: Json):
+        self._sweep = sweep
+        self.id: str = status["id"]
+        self.index: int = read_index(status)
+        self.state: str = read_state(status)
+        self.reason: str = status["reason"]
+        self.step: int = status["step"]
+        self.rank: int | None = status.get("rank")
+        self.value: float | None = float(status["value"]) if "value" in status else None
+        self.parameters: dict[str, Any] = read_parameters(status)
+        self.metrics: dict[str, float] = _read_metrics(status)
+        self.weights_sha256: str | None = status.get("checkpoint", {}).get("weights_sha256")
+
+    def __repr__(self) -> str:
+        return f"<{self.id} {self.state} at step {self.step}, value {self.value}, {self.parameters}>"
+
+    def history(self) -> DataFrame:
+        """Returns a row for each reported step, and a column for each loss and metric."""
+        import pandas
+
+        reports: list[Json] = []
+        call("history", self.id, *self._sweep._place, on_result=reports.append)
+        steps: dict[int, dict[str, float]] = {}
+        for report in reports:
+            steps.setdefault(report["step"], {}).update(_read_metrics(report))
+        return pandas.DataFrame.from_dict(steps, orient="index").rename_axis("step").sort_index()
+
+    def picture(self) -> Picture:
+        """Returns the sample images of the last checkpoint."""
+        return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
+
+    def generate(self, folder: AnyPath | None = None, *, step: int | str | None = None, **options: Any) -> Picture:
+        """Generates images on this machine, and returns an overview of them. With `folder`, a new or empty one, also keeps each image as a file.
+
+        `options` are those of `divco generate`, such as `condition="cats"`, `count=100`, `input="photo.jpg"` or `**{"from": "B"}`.
+        """
+        with tempfile.TemporaryDirectory() as temporary:
+            result = self._sweep._call("generate", self._address(step), *to_options(output_dir=folder or temporary, **options))
+            return Picture(pathlib.Path(result["grid"]).read_bytes())
+
+    def export(self, folder: AnyPath, *, step: int | str | None = None) -> list[pathlib.Path]:
+        """Writes the networks for PyTorch into a new or empty folder, and returns the files. `divco.onnx.export` converts the folder to ONNX."""
+        return [pathlib.Path(file) for file in self._sweep._call("export", self._address(step), *to_options(output_dir=folder))["files"]]
+
+    def load_into(self, generator: Module | None = None, discriminator: Module | None = None, *, step: int | str | None = None, **others: Module) -> None:
+        """Loads the trained weights into modules of the classes that you trained. `others` are `reverse_generator` and `reverse_discriminator`.
+
+        With optimizer.average, a generator gets the averaged weights, which also made the pictures.
+        """
+        from safetensors.torch import load_file
+
+        modules = {name: module for name, module in {"generator": generator, "discriminator": discriminator, **others}.items() if module is not None}
+        with tempfile.TemporaryDirectory() as folder:
+            files = {file.stem: file for file in self.export(folder, step=step) if file.suffix == ".safetensors"}
+            if unknown := modules.keys() - files.keys():
+                raise ValueError(f"{self.id} has no {' and no '.join(sorted(unknown))}; its networks are {', '.join(files)}")
+            for name, module in modules.items():
+                module.load_state_dict(load_file(files[name]))
+
+    def _address(self, step: int | str | None) -> str:
+        return self.id if step is None else f"{self.id}@{step}"
+
+
+def follow(id: str, server: str | None, is_shown: bool, *command: AnyPath) -> None:
+    """Runs a command that lasts until a sweep has ended, and shows its progress. Raises an exception unless the sweep has succeeded or was stopped."""
+    def fetch(trial: Json) -> bytes | None:
+        with contextlib.suppress(OSError, LookupError, RuntimeError, ValueError):       # a missing picture must not stop the training
+            return _fetch_picture(trial, server)
+        return None
+
+    progress = Progress(id, is_shown, fetch)
+    answer = execute(*command, on_result=progress.update, on_remark=progress.remark)
+    status = answer.result.get("status", {})
+    if answer.code and (answer.errors or status.get("state") != "STATE_STOPPED"):
+        failures = {trial["reason"]: trial["id"] for trial in reversed(status.get("trials", [])) if read_state(trial) == "failed"}
+        summary = [f"{id} {read_state(status)}: {status['reason']}"] if status and not answer.errors else []
+        answer.fail(*summary, *(f"{trial}: {reason}" for reason, trial in failures.items()))
+
+
+def _fetch_picture(trial: Json, server: str | None) -> bytes:
+    if not trial["sample"]:
+        raise LookupError(f"{trial['id']} has no picture yet")
+    if server is None:
+        return pathlib.Path(trial["sample"]).read_bytes()
+    with tempfile.TemporaryDirectory() as folder:
+        return pathlib.Path(call("download", trial["id"], *to_options(picture=True, to=folder, server=server))["path"]).read_bytes()
+
+
+def _read_metrics(message: Json) -> dict[str, float]:
+    return {name: float(value) for name, value in sorted(message["metrics"].items())}       # JSON has NaN as a text

@@ -1,0 +1,267 @@
+"""Tests divco.run with the real program. PythonPackageTests runs each class; by hand:
+
+    PYTHONPATH=src/python python tests/python/test_run.py Errors
+"""
+import contextlib
+import copy
+import io
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import numpy as np
+import PIL.Image
+import torch
+from torch import nn
+
+import divco
+from divco import _modules, _spec, losses
+
+PNG = b"\x89PNG"
+SMALL = {"steps": 4, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
+BUILT_IN = {"model": {"width": 4}, **SMALL}
+
+
+class Network(nn.Module):
+    """Subclasses define forward with these layers."""
+
+    def __init__(self, *layers):
+        super().__init__()
+        self.layers = nn.ModuleList(layers)
+
+
+class Generator(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.embed, self.linear, self.norm = nn.Embedding(3, 5), nn.Linear(7 + 5, 3 * 16 * 16), nn.BatchNorm2d(3)
+
+    def forward(self, z, y):
+        return self.norm(self.linear(torch.cat([z, self.embed(y)], 1)).view(-1, 3, 16, 16)).tanh()
+
+
+class Discriminator(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.first, self.last, self.project = nn.Linear(3 * 16 * 16, 8), nn.Linear(8, 1), nn.Linear(3, 8)
+
+    def forward(self, x, y):
+        hidden = self.first(x.flatten(1)).relu()
+        return self.last(hidden)[:, 0] + (hidden * self.project(y)).sum(1)
+
+
+class Brightness(nn.Module):
+    def forward(self, generated):
+        return generated.mean((1, 2, 3))
+
+
+def translator():
+    return nn.Sequential(nn.Conv2d(3, 3, 3, padding=1), nn.Tanh())
+
+
+def write_images(folder, *subfolders):
+    random = np.random.default_rng(0)
+    for name in subfolders:
+        pathlib.Path(folder, name).mkdir(parents=True)
+        for number in range(12):
+            PIL.Image.fromarray(random.integers(0, 256, (32, 32, 3), np.uint8)).save(f"{folder}/{name}/{number}.png")
+    return folder
+
+
+class InFolder(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(folder.name)
+        os.environ["DIVCO_CACHE"] = f"{folder.name}/cache"
+        torch.manual_seed(0)
+
+    def assert_trained(self, before, after):
+        self.assertTrue(all(not torch.equal(one, other) for one, other in zip(before.parameters(), after.parameters()) if one.dim() > 1))
+
+
+class ExampleInputs(InFolder):
+    def fit(self, generator, task="class_conditional", inputs={}):
+        """Returns the settings that a generator gets with three classes of colour images, and the shapes of its inputs."""
+        trial = {"task": task, "dataset": {}, "model": {"image_size": 32, "channels": 3, "latent_dim": 100}}
+        report = {"spec": {"trial": trial, "parameters": {}}, "images": [{"training": {"names": ["a", "b", "c"]}}]}
+        draft, exporter = _spec.Draft({}), _modules.Exporter({"model.generator": generator}, inputs)
+        exporter.fit(draft, report)
+        return draft.given.get("trial", {}).get("model"), [list(tensor.shape[1:]) for tensor in exporter._calls["model.generator"].tensors]
+
+    def test_class_numbers_and_the_size_of_the_images(self):
+        self.assertEqual(self.fit(Generator()), ({"latent_dim": 7, "image_size": [16, 16]}, [[7], []]))
+
+    def test_labels_before_latents_although_either_order_would_run(self):
+        class LabelsFirst(Network):
+            def forward(self, labels, noise):
+                return self.layers[0](torch.cat([labels, noise], 1)).view(-1, 1, 32, 32)
+
+        self.assertEqual(self.fit(LabelsFirst(nn.Linear(13, 1024))), ({"latent_dim": 10, "channels": 1}, [[3], [10]]))
+
+    def test_one_map_of_one_pixel(self):
+        self.assertEqual(self.fit(nn.Sequential(nn.ConvTranspose2d(67, 3, 32))), ({"latent_dim": 64}, [[67, 1, 1]]))
+
+    def test_a_deep_translator_without_latents_gets_larger_images(self):
+        deep = nn.Sequential(nn.Conv2d(3, 2, 128, 128), nn.ConvTranspose2d(2, 3, 128, 128))
+        self.assertEqual(self.fit(deep, "paired"), ({"latent_dim": 0, "image_size": [128, 128]}, [[3, 128, 128]]))
+
+    def test_a_translator_with_latents(self):
+        class Translator(Network):
+            def forward(self, image, z):
+                return self.layers[0](torch.cat([image, z[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
+
+        self.assertEqual(self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "unpaired"), ({"latent_dim": 6}, [[3, 32, 32], [6]]))
+
+    def test_other_inputs_need_an_example(self):
+        class Grid(Network):
+            def forward(self, z, y):
+                return (z @ torch.ones(9, 8))[:, None] + self.layers[0](y)[:, :, None, None]
+
+        with self.assertRaisesRegex(ValueError, "inputs={'generator'"):
+            self.fit(Grid(nn.Linear(3, 3)))
+        example = {"generator": (torch.ones(2, 8, 9), torch.ones(2, 3))}
+        self.assertEqual(self.fit(Grid(nn.Linear(3, 3)), inputs=example), ({"image_size": [8, 8]}, [[8, 9], [3]]))
+
+    def test_modules_and_the_random_state_stay_as_they_are(self):
+        generator = Generator().eval()
+        before, state = copy.deepcopy(generator.state_dict()), torch.get_rng_state()
+        self.fit(generator)
+        torch.testing.assert_close(generator.state_dict(), before, rtol=0, atol=0)
+        self.assertTrue(torch.equal(state, torch.get_rng_state()) and not generator.training)
+
+    def test_features_are_activations_and_not_labels(self):
+        call = _modules._Call((_modules._Input("", torch.ones(2, 3, 16, 16)), _modules._Input("", torch.ones(2, 3))))
+        self.assertEqual(_modules._find_last_layer(Discriminator(), call), "last")
+
+
+class Errors(InFolder):
+    def test_all_wrong_fields_are_named(self):
+        with self.assertRaisesRegex(ValueError, r"(?s)(?=.*stpes.*steps)(?=.*parameters\.tau)"):
+            divco.run({"trial": {"dataset": {"name": "modes"}}}, stpes=3, parameters={"tau": divco.log_uniform(0, 1)})
+
+    def test_a_setting_of_the_user_is_never_dropped(self):
+        with self.assertRaisesRegex(ValueError, r"trial\.negatives"):
+            divco.run(write_images("photos", "cats", "dogs"), objective="none", negatives=4)
+
+    def test_missing_things(self):
+        self.assertRaises(FileNotFoundError, divco.run, "photos")
+        self.assertRaises(FileNotFoundError, divco.Sweep, "results/absent")
+        self.assertRaises(ConnectionError, divco.Sweep, "absent", server="http://127.0.0.1:9")
+
+    def test_a_key_that_a_file_has_twice(self):
+        pathlib.Path("twice.yaml").write_text("spec: {trial: {steps: 1, steps: 2}}")
+        self.assertRaisesRegex(ValueError, "steps", divco.run, "twice.yaml")
+
+
+class Tasks(InFolder):
+    def test_classes_with_own_networks_and_all_that_a_sweep_can_do(self):
+        def run():
+            return divco.run(
+                "photos", generator=generator, discriminator=discriminator, losses={"dark": Brightness()}, devices="cpu:1",
+                parameters={"losses.dark.weight": divco.uniform(0, 1), "tau": np.array([0.1, 1])}, trials=1, **SMALL)
+
+        write_images("photos", "cats", "dogs", "owls")
+        generator, discriminator = Generator(), Discriminator()
+        first = run()
+        sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
+        self.assertEqual(list(sweep.trials()["state"]), ["succeeded"] * 2)
+        self.assertEqual(run().id, first.id)
+        self.assertEqual(list(sweep[1].history()["loss_dark"].dropna().index), [2, 4])
+        self.assertEqual((sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]), (PNG, PNG))
+        self.assertIn("generator.safetensors", [file.name for file in sweep.export("exported")])
+        self.assertRaisesRegex(ValueError, "mice", sweep.generate, condition="mice")
+        self.assertRaises(LookupError, sweep.__getitem__, 2)
+        trained = Generator(), Discriminator()
+        sweep.best.load_into(*trained)
+        self.assert_trained(generator, trained[0])
+        self.assertLess((trained[0].linear.weight - generator.linear.weight).abs().max(), 0.01)
+
+    def test_pairs_with_an_own_metric_as_the_goal(self):
+        generator, discriminator = translator(), nn.Sequential(nn.Conv2d(6, 1, 8, 8))
+        sweep = divco.run(
+            write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, metrics={"psnr": losses.PSNR()}, goal="psnr",
+            devices="cpu:1", **SMALL)
+        self.assertEqual(sweep.best.value, sweep.best.metrics["psnr"])
+
+    def test_two_domains_from_a_file_in_another_folder(self):
+        write_images("project/domains", "trainA", "trainB")
+        pathlib.Path("project/sweep.yaml").write_text("""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: no}
+            spec: {trial: {task: unpaired, dataset: {name: image-folder, path: domains}, optimizer: {lr: 1e-3}, steps: 999}}
+        """.replace("\n            ", "\n"))
+        there, back = translator(), translator()
+        sweep = divco.run(
+            "project/sweep.yaml", generator=there, reverse_generator=back, discriminator=nn.Sequential(nn.Conv2d(3, 1, 8, 8)), devices="cpu:1", **SMALL)
+        trained = copy.deepcopy(back)
+        sweep.best.load_into(reverse_generator=trained)
+        self.assertEqual((sweep.id[:3], sweep.best.step), ("no-", 4))
+        self.assert_trained(back, trained)
+        self.assertLess((trained[0].weight - back[0].weight).abs().max(), 0.01)
+
+
+class Interruptions(InFolder):
+    CALL = """divco.run("photos", generator=Generator(), discriminator=Discriminator(), devices="cpu:1", steps=500, batch_size=4, results={!r})"""
+
+    def interrupt(self, how):
+        """Starts the call in another Python, and sends it a signal while it trains. Returns its exit code."""
+        script = f"from test_run import *; signal.signal(signal.SIGINT, signal.default_int_handler); torch.manual_seed(0); {self.CALL.format('results')}"
+        paths = os.pathsep.join([os.path.dirname(__file__), os.path.dirname(divco.__path__[0])])
+        with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE, text=True, env=os.environ | {"PYTHONPATH": paths}) as caller:
+            for line in caller.stderr:
+                print(line, end="", file=sys.stderr)
+                if "/0 step " in line and " eta " in line:
+                    break
+            caller.send_signal(how)
+            caller.communicate()
+        return caller.returncode
+
+    def test_the_same_call_continues_with_the_same_weights(self):
+        write_images("photos", "cats", "dogs", "owls")
+        self.assertEqual(self.interrupt(signal.SIGINT), -signal.SIGINT)
+        [folder] = pathlib.Path("results").glob("photos-*")
+        stopped = divco.Sweep(folder)[0]
+        self.assertTrue(stopped.state == "stopped" and 0 < stopped.step < 500 and stopped.weights_sha256)
+
+        # If its caller dies, the program stops the sweep by itself.
+        self.assertEqual(self.interrupt(signal.SIGKILL), -signal.SIGKILL)
+        subprocess.run(["flock", "--wait", "120", "results/.divco/run.lock", "true"], check=True)
+        self.assertEqual(divco.Sweep(folder).state, "stopped")
+
+        hashes = []
+        for results in ("results", "undisturbed"):
+            torch.manual_seed(0)
+            with contextlib.redirect_stderr(io.StringIO()) as lines:
+                hashes.append(eval(self.CALL.format(results)).best.weights_sha256)
+            self.assertEqual("/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue(), results == "undisturbed")
+        self.assertEqual(hashes[0], hashes[1])
+        self.assertEqual(list(pathlib.Path("results").glob("photos-*")), [folder])
+
+
+@unittest.skipUnless("DIVCO_SERVER" in os.environ, "needs a server")
+class Cluster(InFolder):
+    def test_images_and_networks_are_sent_and_results_come_back(self):
+        def run(**options):
+            return divco.run("photos", generator=generator, parameters={"tau": divco.uniform(0.1, 1)}, trials=1, server=server, **BUILT_IN, **options)
+
+        write_images("photos", "cats", "dogs", "owls")
+        server, generator = os.environ["DIVCO_SERVER"], Generator()
+        sweep = run(wait=False)
+        self.assertEqual((run().id, sweep.state), (sweep.id, "succeeded"))
+        self.assertEqual(len(sweep.extend(1).trials()), 2)
+        self.assertEqual(sweep.best.picture().png[:4], PNG)
+        self.assertEqual(sweep.download("copy").best.weights_sha256, sweep.best.weights_sha256)
+        trained = Generator()
+        divco.Sweep(sweep.id, server=server).best.load_into(trained)
+        self.assert_trained(generator, trained)
+        self.assertRaises(LookupError, divco.Sweep, "absent", server=server)
+
+
+if __name__ == "__main__":
+    unittest.main()
