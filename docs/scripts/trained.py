@@ -1,4 +1,4 @@
-"""Trains sweeps with divco and reads their results, for claim, compare and fronts."""
+"""Trains sweeps with divco and reads their results, for the other scripts."""
 import datetime
 import json
 import math
@@ -15,6 +15,7 @@ STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228
 
 def add_options(arguments):
     arguments.add_argument("--devices", default="all", help="like --devices of divco run")
+    arguments.add_argument("--features", help="a .pt2 file with the features for evaluations, such as that of `python -m divco.features --classifier` (default: the fixed filters)")
     arguments.add_argument("--divco", default=str(PROGRAMS / "divco"), help="the divco program (default: the one that `dotnet build` puts in artifacts/divco)")
 
 
@@ -31,6 +32,8 @@ def train(options, name, spec, reuse=False):
     With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same settings.
     """
     results, file = options.results, options.results / f"{name}.yaml"
+    if options.features and not isinstance(spec, str) and "evaluation" in (trial := spec["trial"]):
+        spec = spec | {"trial": trial | {"evaluation": trial["evaluation"] | {"features": str(pathlib.Path(options.features).resolve())}}}
     text = spec if isinstance(spec, str) else json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2) + "\n"
     if file.exists() and file.read_text() != text:
         sys.exit(f"{file} was trained with other options; use the same ones, or another folder")
@@ -53,7 +56,7 @@ def real_images(options, sweep, samples):
     file = options.results / f"{sweep}-real-{samples}.json"
     if not file.exists():
         checkpoint = max((options.results / sweep / "trials/0/checkpoints").iterdir())
-        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--output", "json"], stdout=subprocess.PIPE, check=True)
+        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--features", options.features or "filters", "--output", "json"], stdout=subprocess.PIPE, check=True)
         file.write_bytes(answer.stdout)
     return json.loads(file.read_text())["figures"]
 

@@ -220,7 +220,7 @@ internal static class CommandTree
                 Arguments.OutputDirectory,
                 Arguments.Results,
             }.WithAction(invoke, ExportCommand.RunAsync),
-            new Command("evaluate", "Compare generated images with the test images of the dataset.")
+            new Command("evaluate", "Compare generated images with real ones, or two folders of images.")
             {
                 Arguments.Checkpoint,
                 EvaluateCommand.Samples,
@@ -228,6 +228,7 @@ internal static class CommandTree
                 EvaluateCommand.Perceptual,
                 EvaluateCommand.Metrics,
                 EvaluateCommand.Seed,
+                EvaluateCommand.Against,
                 EvaluateCommand.Real,
                 Arguments.OneDevice,
                 Arguments.Dataset,

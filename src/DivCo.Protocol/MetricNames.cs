@@ -6,7 +6,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
-    public const int Version = 2;
+    public const int Version = 3;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";
@@ -44,8 +44,11 @@ public static class MetricNames
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
 
-    /// <summary>Energy distance between the pixels of generated images and of training images, computed at checkpoints.</summary>
+    /// <summary>Energy distance between generated and training images, by their layout and their texture. Computed at checkpoints.</summary>
     public const string EnergyDistance = "energy_distance";
+
+    /// <summary>Standard error of the energy distance: how much it would change with other latents.</summary>
+    public const string EnergyError = EnergyDistance + ErrorSuffix;
 
     /// <summary>
     /// RMS pixel distance between two generated images of one class, averaged over the pairs of each class and over the
@@ -59,13 +62,32 @@ public static class MetricNames
     /// </summary>
     public const string SampleVariance = "sample_variance";
 
-    /// <summary>Metrics from evaluations for which lower values are better.</summary>
-    public static IReadOnlyList<string> EvaluatedLower { get; } =
-    ["frechet_distance", "kernel_distance", "kernel_distance_error", "ndb", "jsd", TargetError, NearestError];
+    /// <summary>Frechet distance (FID) between the features of real and generated images.</summary>
+    public const string Frechet = "frechet_distance";
 
-    /// <summary>Metrics from evaluations for which higher values are better.</summary>
-    public static IReadOnlyList<string> EvaluatedHigher { get; } =
-    ["precision", "recall", "density", "coverage", "perceptual_diversity", ModeCoverage, ModeHits];
+    public const string FrechetError = Frechet + ErrorSuffix;
+
+    /// <summary>Kernel distance (KID) between the features of real and generated images.</summary>
+    public const string Kernel = "kernel_distance";
+
+    public const string KernelError = Kernel + ErrorSuffix;
+
+    public const string Precision = "precision";
+
+    public const string Recall = "recall";
+
+    public const string Density = "density";
+
+    public const string Coverage = "coverage";
+
+    /// <summary>Mean perceptual distance between two images of the same condition.</summary>
+    public const string Perceptual = "perceptual_diversity";
+
+    /// <summary>Number of bins (clusters of training images) that have a significantly different share of the generated images.</summary>
+    public const string DifferentBins = "ndb";
+
+    /// <summary>Jensen-Shannon divergence between the distributions of training images and generated images over the bins.</summary>
+    public const string Divergence = "jsd";
 
     /// <summary>Share of a condition's modes that appear in the generated images. Only for synthetic data sets.</summary>
     public const string ModeCoverage = "mode_coverage";
@@ -79,17 +101,34 @@ public static class MetricNames
     /// <summary>L1 distance between a target and the nearest of 20 images that are generated for its condition. Only for task paired.</summary>
     public const string NearestError = "l1_best_of_20";
 
-    /// <summary>Metrics from evaluations that need only pixels, so they also exist with evaluation.features: none.</summary>
-    public static IReadOnlyList<string> EvaluatedWithoutNet { get; } =
-    ["ndb", "jsd", ModeCoverage, ModeHits, TargetError, NearestError];
+    /// <summary>Ending that turns the name of a metric into the name of its standard error.</summary>
+    public const string ErrorSuffix = "_error";
+
+    /// <summary>Metrics from evaluations for which higher values are better.</summary>
+    public static IReadOnlyList<string> EvaluatedHigher { get; } =
+    [Precision, Recall, Density, Coverage, Perceptual, ModeCoverage, ModeHits];
+
+    /// <summary>All metrics from evaluations.</summary>
+    public static IReadOnlyList<string> Evaluated { get; } =
+    [
+        Frechet,
+        FrechetError,
+        Kernel,
+        KernelError,
+        DifferentBins,
+        Divergence,
+        TargetError,
+        NearestError,
+        .. EvaluatedHigher,
+    ];
 
     private static readonly Dictionary<string, string> _elsewhere = new()
     {
-        ["fid"] = "frechet_distance",
-        ["fid_score"] = "frechet_distance",
-        ["frechet_inception_distance"] = "frechet_distance",
-        ["kid"] = "kernel_distance",
-        ["lpips"] = "perceptual_diversity",
+        ["fid"] = Frechet,
+        ["fid_score"] = Frechet,
+        ["frechet_inception_distance"] = Frechet,
+        ["kid"] = Kernel,
+        ["lpips"] = Perceptual,
         ["l1"] = TargetError,
         ["loss"] = LossG,
         ["g_loss"] = LossG,
@@ -109,14 +148,6 @@ public static class MetricNames
     public static string? RealImages(string metric, string task) =>
         metric == EnergyDistance && task != "paired" ? "real images 0.00" : null;
 
-    /// <summary>
-    /// Returns a warning about a weakness of a metric. Show it wherever users choose a model by this metric. Null if there is no warning.
-    /// </summary>
-    public static string? Caveat(string metric) =>
-        metric == EnergyDistance
-            ? "Blur hardly affects the energy distance, because it compares images at 32 x 32 pixels: check the pictures, or choose by frechet_distance if you have test images."
-            : null;
-
     /// <summary>Formats an energy distance with two decimals, because the third one is noise.</summary>
     public static string FormatEnergyDistance(double value)
     {
@@ -125,6 +156,8 @@ public static class MetricNames
     }
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
-    public static bool IsEvaluated(string metric) =>
-        EvaluatedLower.Contains(metric) || EvaluatedHigher.Contains(metric);
+    public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);
+
+    /// <summary>Returns true if a metric is the standard error of another one.</summary>
+    public static bool IsError(string metric) => metric is EnergyError or FrechetError or KernelError;
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
@@ -75,6 +76,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     {
         Cancel();
         _thread.Dispose();
+        _energy?.Dispose();
         _leaving.Dispose();
     }
 
@@ -123,14 +125,17 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
-        var (images, own) = GenerateSamples(checkpoint);
-        _energy ??= EnergyDistance.For(run.Replica.Dataset, _task.PictureConditions);
+        _energy ??= new EnergyDistance(run.Replica.Dataset, _task.PictureConditions, _leaving.Token);
+        List<float> features = [];
+        var (images, own) = GenerateSamples(checkpoint, row => features.AddRange(_energy.Describe(row)));
+        var energy = _energy.Compute([.. features]);
         var rows = _task.PictureConditions.Count;
         var metrics = new Dictionary<string, double>(own)
         {
-            [StepMetrics.EnergyDistance] = _energy.Compute(images),
+            [StepMetrics.EnergyDistance] = energy.Value,
+            [MetricNames.EnergyError] = energy.Error,
             [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
-            [StepMetrics.SampleVariance] = SampleVariance.Minimum(images, rows, FixedSamples.PerCondition),
+            [StepMetrics.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
         };
         var png = SamplePicture.EncodePng(_task, run.Replica.Dataset, images, GetRowNames());
         return Write(() =>
@@ -141,7 +146,10 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     }
 
     /// <summary>Generates the sample images of a checkpoint, and computes the user's metrics. Its weights take up the device's memory only during this call.</summary>
-    private (float[] Images, Dictionary<string, double> Metrics) GenerateSamples(WrittenCheckpoint checkpoint)
+    private (float[] Images, Dictionary<string, double> Metrics) GenerateSamples(
+        WrittenCheckpoint checkpoint,
+        Action<float[]> inspect
+    )
     {
         List<FlatTensors> weights = [];
         try
@@ -150,7 +158,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             Load(checkpoint, weights);
             var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as IConditionedImages;
             return (
-                FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token),
+                FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token, inspect),
                 OwnMetrics.Compute(run.Replica.Config, _task, weights, images, _leaving.Token)
             );
         }

@@ -15,8 +15,7 @@ namespace DivCo.Training;
 /// After <see cref="PeerLostException"/> and <see cref="OperationCanceledException"/>, the replica has the state after
 /// its last complete update. The interrupted update changed nothing and can be repeated. After any other exception, the replica must be discarded.
 /// <para>
-/// If the trial is evaluated, each run loads the networks for the evaluation before its first step. If the classifier is missing among them, the run
-/// trains one.
+/// If the trial is evaluated, each run loads the networks for the evaluation before its first step.
 /// </para>
 /// <para>
 /// Rank 0 saves the weights right after the step that they belong to. The picture and the metrics follow in the background. If a run ends before
@@ -97,7 +96,7 @@ public static class TrainingLoop
 
         var isFirst = communicator.Rank == 0;
         var evaluation = run.Evaluation is { } wanted
-            ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted, abort), state, communicator, results)
+            ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted), state, communicator, results)
             : null;
         using var telemetry = new StepTelemetry(run, state.Task, () => steps.HiddenExchange, Waited);
         var metrics = new StepMetrics(config.BatchSize, () => state.Losses);

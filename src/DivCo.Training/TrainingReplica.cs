@@ -203,9 +203,8 @@ public sealed class TrainingReplica : IDisposable
 
     /// <summary>Returns the object that evaluates the states of this replica. The first call creates it, and later runs reuse it.</summary>
     /// <exception cref="EvaluationException">A setting is out of range, or a file doesn't contain the expected weights.</exception>
-    /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
-    internal ReplicaEvaluation OpenEvaluation(TrialEvaluation evaluation, CancellationToken abort) =>
-        _evaluation ??= new ReplicaEvaluation(evaluation, Config, Dataset, Device, abort);
+    internal ReplicaEvaluation OpenEvaluation(TrialEvaluation evaluation) =>
+        _evaluation ??= new ReplicaEvaluation(evaluation, Config, Dataset, Device);
 
     /// <summary>
     /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this

@@ -266,6 +266,7 @@ internal sealed class FakeCluster : IAsyncDisposable
                 Team = sweep.Status.Team,
                 TimeSpent = sweep.Status.TimeSpent,
                 Best = sweep.Status.Best,
+                Tied = { sweep.Status.Tied },
                 Counts = sweep.Status.Counts,
             };
             if (sweep.Status.HasBestValue)

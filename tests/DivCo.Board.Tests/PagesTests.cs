@@ -82,21 +82,28 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         Assert.InRange(samples.Y - (facts.Y + facts.Height), 10, 40);
     }
 
-    /// <summary>Blur hardly affects the energy distance, so each page that shows this metric must say so.</summary>
+    [Fact]
+    public async Task Trials_within_noise_of_the_best_one_are_shown_as_tied()
+    {
+        var sweep = FakeSweep.Create("close", 4, running: 0);
+        Cluster.Add(sweep);
+        sweep.Status.Tied.Add(sweep.Status.Trials.Index().Single(trial => trial.Item.Rank == 2).Index);
+        await using var page = await Open("sweeps/close");
+        await Assertions.Expect(page.Page.Locator("#tie")).ToHaveCountAsync(1);
+        await Assertions.Expect(page.Page.Locator(".bests .tied")).ToHaveCountAsync(2);
+    }
+
     [Theory]
     [InlineData("sweeps/energy")]
     [InlineData("sweeps/energy/0")]
     [InlineData("compare?trials=energy/0,first/0")]
-    public async Task Pages_with_the_energy_distance_warn_about_blur(string path)
+    public async Task No_page_shows_an_energy_distance_of_minus_zero(string path)
     {
         var sweep = FakeSweep.Create("energy", 1, running: 0);
         (sweep.Spec.Metric.Name, sweep.Spec.Metric.Goal) = ("energy_distance", "minimize");
         sweep.Status.Trials[0].Value = -0.001;
         Cluster.Add(sweep);
         await using var page = await Open(path);
-        await Assertions
-            .Expect(page.Page.Locator(".sub", new() { HasTextString = "Blur hardly affects" }))
-            .ToHaveCountAsync(1);
         Assert.DoesNotMatch(@"\u22120\.00(?!\d)", await page.Page.Locator("main").InnerTextAsync());
     }
 

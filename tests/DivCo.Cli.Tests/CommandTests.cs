@@ -55,7 +55,7 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_table_of_energy_distances_warns_about_blur_and_has_no_negative_zero()
+    public async Task A_table_of_energy_distances_has_no_negative_zero()
     {
         _cluster.Change(sweep =>
         {
@@ -63,7 +63,6 @@ public sealed class CommandTests : IAsyncLifetime
             return sweep;
         });
         var call = await CallAsync(["get", "demo"]);
-        Assert.Mentions(call.Out, "Blur", "energy distance");
         Assert.Contains(" 0.00 ", call.Out, StringComparison.Ordinal);
         Assert.DoesNotContain("-0.00", call.Out, StringComparison.Ordinal);
     }

@@ -48,13 +48,6 @@ public sealed class FieldTests
         }
     }
 
-    [Fact]
-    public async Task The_explanation_of_the_default_metric_warns_about_blur()
-    {
-        var explained = (await Divco.RunAsync("explain", "energy_distance")).Out;
-        Assert.Contains("Blur hardly affects", explained, StringComparison.Ordinal);
-    }
-
     [Theory]
     [InlineData("limits", 3, "limits.max_trials")]
     [InlineData("model", 7, "trial.model.width")]

@@ -77,6 +77,7 @@ public sealed class FirstDayTests : IDisposable
             var file = SweepFile.Parse("f", written);
             Assert.Empty(file.Errors);
             Assert.Equal(("my photos: 1", batch), (file.Spec.Trial.Dataset.Path, file.Spec.Trial.BatchSize));
+            Assert.Equal(heldBack > 0, file.Spec.Trial.Evaluation is not null);
             Assert.True(file.Spec.Trial.Shards.HasData); // the weights depend on the number of shards, so the file must not rely on the default
         }
     }

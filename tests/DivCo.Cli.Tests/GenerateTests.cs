@@ -217,6 +217,91 @@ public sealed class GenerateTests : IDisposable
         Assert.Mentions((await Divco.RunAsync("get", "demo", "--results", At("results"))).Out, "demo/1@best");
     }
 
+    [Fact]
+    public async Task Trials_and_checkpoints_within_noise_are_ties()
+    {
+        foreach (var (step, value) in ((int, double)[])[(20, 0.9), (40, 0.18), (65, 0.19)])
+        {
+            var metrics = new Dictionary<string, double>
+            {
+                ["energy_distance"] = value,
+                ["energy_distance_error"] = 0.01,
+            };
+            new UntrainedCheckpoint { Step = step, Metrics = metrics }.Write(At("results/demo/trials/1/checkpoints"));
+        }
+
+        var sweep = new Sweep
+        {
+            Id = "demo",
+            Spec = new()
+            {
+                Metric = new Metric { Name = "energy_distance", Goal = "minimize" },
+            },
+            Status = new()
+            {
+                Best = "demo/1",
+                Tied = { 2 },
+                Trials = { Enumerable.Range(0, 3).Select(i => new Trial { Id = $"demo/{i}" }) },
+            },
+        };
+        File.WriteAllText(At("results/demo/sweep.json"), ResultsJson.Write(sweep));
+
+        var table = (await Divco.RunAsync("get", "demo", "--results", At("results"))).Out;
+        var rows = table
+            .Split('\n')
+            .Where(line => line.TrimStart().StartsWith("demo/", StringComparison.Ordinal))
+            .Take(3);
+        Assert.Equal(
+            ["", "tie", "tie"],
+            rows.Select(row => row.Split(' ').FirstOrDefault(word => word is "tie" or "best", ""))
+        );
+        Assert.DoesNotContain("@best", table, StringComparison.Ordinal);
+
+        var best = await Generate("demo@best", "--results", At("results"), "--count", "1");
+        Assert.Equal(40, best.Json.GetProperty("step").GetInt32());
+        Assert.Mentions(best.Errors, "tie", "trial 2", "tie", "step 65");
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task Evaluate_compares_two_folders_without_their_overviews()
+    {
+        string[] options = ["--condition", "all", "--count", "10"];
+        var (one, other) = (
+            new UntrainedCheckpoint().Write(At("one")),
+            new UntrainedCheckpoint { Step = 3 }.Write(At("other"))
+        );
+        var (real, similar, different) = (
+            await Generate(one, options),
+            await Generate(one, [.. options, "--seed", "1"]),
+            await Generate(other, options)
+        );
+
+        var near = await Compare(similar);
+        Assert.InRange(await Compare(real), 0, near / 100);
+        Assert.True(near < await Compare(different));
+        Assert.Equal(3, (await Divco.RunAsync("evaluate", one, "--against", "trian")).Code);
+        Assert.Equal(2, (await Divco.RunAsync("evaluate", one, "--against", "train", "--real")).Code);
+
+        async Task<double> Compare(Result images)
+        {
+            var call = await Divco.RunAsync(
+                "evaluate",
+                images.Folder,
+                "--against",
+                real.Folder,
+                "--devices",
+                "cpu:1",
+                "-o",
+                "json"
+            );
+            Assert.True(call.Code == 0, call.Error);
+            var json = JsonSerializer.Deserialize<JsonElement>(call.Out);
+            Assert.Equal(40, json.GetProperty("images").GetInt32());
+            return json.GetProperty("figures").GetProperty("frechet_distance").GetDouble();
+        }
+    }
+
     /// <summary>The network calls an operator with the arguments of another one, which only libtorch's compiler notices.</summary>
     [Fact]
     [Trait("speed", "slow")]

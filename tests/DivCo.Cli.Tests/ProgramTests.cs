@@ -118,7 +118,7 @@ public sealed class ProgramTests : IDisposable
 
     [Fact]
     [Trait("speed", "slow")]
-    public async Task Features_that_cannot_fit_into_memory_are_refused_before_the_classifier_is_trained()
+    public async Task Features_that_cannot_fit_into_memory_are_refused_before_they_are_computed()
     {
         var checkpoint = new UntrainedCheckpoint().Write(_folder);
 

@@ -109,12 +109,7 @@ public sealed class AttributeTrainingTests : IDisposable
         var snapshot = folder.Checkpoints.Load(checkpoint.Path, TrainingFolder.TrialHash);
         using var model = new TrainedModel(_config, test, snapshot, checkpoint.Path, ComputeDevice.Cpu);
         using var nets = new TemporaryFolder();
-        var settings = new EvaluationSettings
-        {
-            Samples = 100,
-            Bins = 2,
-            ClassifierSamples = 64,
-        };
+        var settings = new EvaluationSettings { Samples = 100 };
         var runner = new BatchRunner(1, TestContext.Current.CancellationToken);
         using var evaluator = new Evaluator(settings, _images, test, nets, ComputeDevice.Cpu, runner);
         var (generated, real) = (evaluator.Evaluate(model).Metrics, evaluator.EvaluateReal(model).Metrics);

@@ -96,16 +96,11 @@ public sealed class ImageShapeTests
     [Trait("speed", "long")]
     [InlineData("classes")]
     [InlineData("pix2pix")]
-    public void Rectangles_are_evaluated_with_a_classifier(string trial)
+    public void Rectangles_are_evaluated(string trial)
     {
         var (config, data) = ShapedTrials.Create(trial, new(24, 28));
         using var cache = new TemporaryFolder();
-        var settings = new EvaluationSettings
-        {
-            Samples = 100,
-            Bins = 5,
-            ClassifierSamples = 256,
-        };
+        var settings = new EvaluationSettings { Samples = 100 };
         using var evaluator = new Evaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
         using var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);

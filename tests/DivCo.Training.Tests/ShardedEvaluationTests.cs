@@ -24,12 +24,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         _evaluation = new TrialEvaluation(
             Every: 4,
             ImagesPerStep: 100,
-            new EvaluationSettings
-            {
-                Samples = 100,
-                Bins = 10,
-                ClassifierSamples = 640,
-            },
+            new EvaluationSettings { Samples = 100 },
             _test,
             _nets
         );
@@ -54,7 +49,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             Run(folder, workers);
             Assert.Equal(plain.StateHash, folder.StateHash);
             Assert.Equal([2, 4, 6], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
-            Assert.DoesNotContain(folder.Written[0].Metrics.Keys, EvaluationMetrics.All.Contains);
+            Assert.DoesNotContain(folder.Written[0].Metrics.Keys, MetricNames.Evaluated.Contains);
             foreach (var checkpoint in folder.Written.Skip(1))
             {
                 using var model = new TrainedModel(
@@ -134,7 +129,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         using var folder = new TrainingFolder();
         Run(folder, 1);
         using var replica = folder.Replica(_config with { Steps = 8 }, folder.Written[1].Path);
-        Assert.DoesNotContain(replica.State.Losses.Keys, EvaluationMetrics.All.Contains);
+        Assert.DoesNotContain(replica.State.Losses.Keys, MetricNames.Evaluated.Contains);
         Assert.Contains("loss_g", replica.State.Losses.Keys);
     }
 
@@ -197,19 +192,16 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         Assert.Equal(
             new Dictionary<string, string>
             {
-                [EvaluationMetrics.Density] = "needs 6 test images, found 4",
-                [EvaluationMetrics.Coverage] = "needs 6 test images, found 4",
+                [MetricNames.Density] = "needs 6 test images, found 4",
+                [MetricNames.Coverage] = "needs 6 test images, found 4",
             },
             figures.LeftOut
         );
-        Assert.Contains(EvaluationMetrics.Frechet, figures.Metrics.Keys);
-        Assert.Contains(EvaluationMetrics.Precision, figures.Metrics.Keys);
+        Assert.Contains(MetricNames.Frechet, figures.Metrics.Keys);
+        Assert.Contains(MetricNames.Precision, figures.Metrics.Keys);
     }
 
-    /// <summary>
-    /// Folder with the classifier for the evaluation. The first test that needs the classifier
-    /// trains it, and the others reuse it. Its weights are the same in every test run.
-    /// </summary>
+    /// <summary>Folder with the real images' features and bins. The first test computes them, and the others reuse them.</summary>
     public sealed class FeatureNets : IDisposable
     {
         internal TemporaryFolder Folder { get; } = new();
@@ -218,7 +210,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
     }
 
     private static Dictionary<string, double> Figures(WrittenCheckpoint checkpoint) =>
-        checkpoint.Metrics.Where(metric => EvaluationMetrics.All.Contains(metric.Key)).ToDictionary();
+        checkpoint.Metrics.Where(metric => MetricNames.Evaluated.Contains(metric.Key)).ToDictionary();
 
     private void Run(TrainingFolder folder, int workers) => Ranks.Run(workers, communicator =>
         {

@@ -191,7 +191,7 @@ internal static class SweepCommands
                         sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-",
                         sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-",
                         sweep.Status.HasTeam ? sweep.Status.Team : "-",
-                        sweep.Status.Best,
+                        sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : ""),
                         sweep.Status.Reason,
                     ]
             )

@@ -214,7 +214,7 @@ internal static class SweepTables
                     StateOf(trial),
                     $"{trial.Step}/{trial.Steps}",
                     CreateValueCell(trial, compared, sweep),
-                    new Cell(trial.Id == sweep.Status.Best ? "best" : "", Color.Green),
+                    new Cell(DescribeStanding(trial, sweep), Color.Green),
                     Display.FormatParameters(trial),
                     .. metrics.Select(name => (Cell)FormatMetric(trial, name)),
                 ]
@@ -231,9 +231,9 @@ internal static class SweepTables
             yield return $"{MetricNames.Heading(compared)}: {real}";
         }
 
-        if (MetricNames.Caveat(compared) is { } caveat && sweep.Status.Trials.Any(trial => trial.HasValue))
+        if (sweep.Status.Tied.Count > 0 && sweep.Status.Trials.Count > 1)
         {
-            yield return caveat;
+            yield return $"tie: the {compared} of {Display.Count(sweep.Status.Tied.Count + 1, "trial")} differs only by noise; if you name only the sweep, commands use {sweep.Status.Best}";
         }
 
         var hasWinner = sweep.Status.Best.Length > 0 && sweep.Status.Trials.Count > 1;
@@ -243,6 +243,15 @@ internal static class SweepTables
             yield return $"best: the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
         }
     }
+
+    /// <summary>Returns "best" for the best trial, or "tie" if others are within its noise, and then for these too. Otherwise empty.</summary>
+    private static string DescribeStanding(Trial trial, Sweep sweep) =>
+        sweep.Status.Tied switch
+        {
+            [] when trial.Id == sweep.Status.Best => "best",
+            var tied when trial.Id == sweep.Status.Best || tied.Contains(TrialId.Parse(trial.Id).Index) => "tie",
+            _ => "",
+        };
 
     private static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.EnergyDistance;
 
@@ -323,13 +332,13 @@ internal static class SweepTables
 
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 
-    /// <summary>Returns a trial's value of the compared metric, in green for the best trial.</summary>
+    /// <summary>Returns a trial's value of the compared metric, in green for the best trial and those that are tied with it.</summary>
     private static Cell CreateValueCell(Trial trial, string metric, Sweep sweep) =>
         new(
             metric == MetricNames.EnergyDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
                 ? MetricNames.FormatEnergyDistance(value)
                 : FormatMetric(trial, metric),
-            trial.Id == sweep.Status.Best ? Color.Green : null
+            DescribeStanding(trial, sweep).Length > 0 ? Color.Green : null
         );
 
     private static string FormatMetric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));

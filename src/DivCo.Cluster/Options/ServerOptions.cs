@@ -102,7 +102,7 @@ internal sealed record ServerOptions
     public long UploadBytes { get; init; }
 
     /// <summary>
-    /// Folder of the classifiers and real images' features for evaluations. If some servers have no data folder, they are in the results folder.
+    /// Folder of the real images' features for evaluations. If some servers have no data folder, they are in the results folder.
     /// </summary>
     public string FeatureNets =>
         Redis is null && Job is null ? Path.Combine(Data, "feature-nets") : Path.Combine(Results, ".feature-nets");

@@ -173,6 +173,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 .Status.Trials.Where(trial => trial.HasRank && !IsDeleted(TrialId.Parse(trial.Id)))
                 .MinBy(trial => trial.Rank);
             (sweep.Status.Best, sweep.Status.BestValue) = (next?.Id ?? "", next?.Value ?? 0);
+            sweep.Status.Tied.Remove(next is null ? -1 : TrialId.Parse(next.Id).Index);
         }
 
         sweep.Status.Trials.Clear();

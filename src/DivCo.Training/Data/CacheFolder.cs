@@ -14,7 +14,7 @@ public static class CacheFolder
     public static string Root =>
         Path.GetFullPath(Find(Variable) ?? Path.Combine(Find("XDG_CACHE_HOME") ?? $"{Find("HOME")}/.cache", "divco"));
 
-    /// <summary>Subfolder for classifiers and the features of real images.</summary>
+    /// <summary>Subfolder for the features of real images.</summary>
     public static string Features => FeaturesIn(Root);
 
     /// <summary>Lists the packs of a cache, and then all its other files in two sums.</summary>
@@ -34,7 +34,7 @@ public static class CacheFolder
                 !own.Exists(entry => entry.Facts.Witnesses.All(ImageScan.HasContent))
             ),
             Sum(CacheFiles.FolderIn(root), files[false], "lists of files, and unfinished packs"),
-            Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "classifiers and features for evaluation"),
+            Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "features for evaluation"),
         ];
 
         static CacheItem Sum(string folder, IEnumerable<FileInfo> files, string content) =>

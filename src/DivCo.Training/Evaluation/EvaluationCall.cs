@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Evaluation;
@@ -20,15 +21,6 @@ internal readonly record struct EvaluationCall(SampleChunk Chunk, bool IsPairs)
                 ))
                 : [],
         ];
-
-    /// <summary>
-    /// Returns the number of images that are compared with real ones. If there are none, returns the number of images that are compared with each
-    /// other.
-    /// </summary>
-    public static int CountImages(IReadOnlyList<EvaluationCall> calls) =>
-        calls.Where(call => !call.IsPairs).Sum(call => call.Chunk.Rows) is > 0 and var compared
-            ? compared
-            : calls.Sum(call => call.Chunk.Rows);
 
     /// <summary>
     /// Splits calls into groups, one for each training step. A group has at most <paramref name="imagesPerStep"/> images. A call with more images
@@ -133,11 +125,11 @@ internal readonly record struct EvaluationShape(
         (HasDistances ? sizeof(double) : 0) + (HasErrors ? sizeof(double) : 0) + (HasGreys ? sizeof(int) : 0);
 
     /// <summary>Selects the values that the requested metrics need.</summary>
-    /// <param name="isReal">True if real images, from <see cref="RealImages.CreateStandIns"/>, are evaluated instead of generated ones.</param>
+    /// <param name="isReal">True if real images are evaluated instead of generated ones.</param>
     public static EvaluationShape Create(EvaluationSettings settings, EvaluationNets nets, Dataset test, bool isReal)
     {
         var fitsConditions = !isReal || RealImages.StandInsFitConditions(test);
-        var wantsModes = settings.Wants(EvaluationMetrics.Modes, EvaluationMetrics.ModeHits);
+        var wantsModes = settings.Wants(MetricNames.ModeCoverage, MetricNames.ModeHits);
         return new EvaluationShape(
             nets.Features?.Length ?? 0,
             RealStatistics.DimensionsOf(settings, test).Length,
@@ -145,7 +137,7 @@ internal readonly record struct EvaluationShape(
             HasDistances: nets.Perceptual is not null && fitsConditions,
             HasErrors: test is ImagePairs
                 && fitsConditions
-                && settings.Wants(EvaluationMetrics.TargetError, EvaluationMetrics.NearestError),
+                && settings.Wants(MetricNames.TargetError, MetricNames.NearestError),
             HasGreys: wantsModes && test is Fills
         );
     }

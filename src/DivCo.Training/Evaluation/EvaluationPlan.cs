@@ -60,6 +60,9 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
         );
     }
 
+    /// <summary>Creates a plan for images without conditions.</summary>
+    public static EvaluationPlan Create(int samples) => new(Cut([samples]), []);
+
     /// <summary>Splits the images of each condition into batches.</summary>
     /// <param name="counts">Number of images for each condition.</param>
     private static List<SampleChunk> Cut(int[] counts) =>

@@ -1,9 +1,11 @@
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
@@ -29,37 +31,43 @@ public sealed record EvaluationSettings
     )]
     public int Samples { get; init; } = UsualSamples;
 
-    /// <summary>Names of the metrics to compute, from <see cref="EvaluationMetrics"/>.</summary>
-    public IReadOnlyCollection<string> Metrics { get; init; } = EvaluationMetrics.All;
+    /// <summary>Names of the metrics to compute, from <see cref="MetricNames.Evaluated"/>.</summary>
+    public IReadOnlyCollection<string> Metrics { get; init; } = MetricNames.Evaluated;
 
-    /// <summary>File of an exported network that computes features. Null to use a classifier that is trained on the data set.</summary>
+    /// <summary>File of an exported network that computes features. Null to use the fixed filters.</summary>
     public string? FeatureNetwork { get; init; }
 
-    /// <summary>File of an exported network for perceptual distances. Null to use a classifier that is trained on the data set.</summary>
+    /// <summary>File of an exported network for perceptual distances. Null to use the fixed filters.</summary>
     public string? PerceptualNetwork { get; init; }
 
-    /// <summary>Number of bins for NDB and JSD.</summary>
-    public int Bins { get; init; } = 100;
+    /// <summary>The real images whose features are compared with those of generated images.</summary>
+    public Split Against { get; init; } = Split.Test;
 
-    /// <summary>
-    /// Seed of the latents, random choices and the classifier. All trials must use the same seed, so that their metrics are comparable.
-    /// </summary>
+    /// <summary>Seed of the latents and random choices. All trials must use the same seed, so that their metrics are comparable.</summary>
     public ulong Seed { get; init; }
 
-    internal int ClassifierSamples { get; init; } = ClassifierTraining.Samples;
+    /// <summary>Largest number of bins for NDB and JSD.</summary>
+    internal int MostBins { get; init; } = 100;
 
-    internal bool Wants(params ReadOnlySpan<string> metrics)
-    {
-        foreach (var metric in metrics)
+    internal bool WantsFeatures => Metrics.Any(metric => MinTestImages(metric) > 0);
+
+    /// <summary>
+    /// Returns the minimum number of real images for a metric of features. For example, metrics that use the k nearest neighbours of an image need
+    /// k + 1 images. 0 for other metrics.
+    /// </summary>
+    public static int MinTestImages(string metric) =>
+        metric switch
         {
-            if (Metrics.Contains(metric))
-            {
-                return true;
-            }
-        }
+            MetricNames.Frechet or MetricNames.FrechetError or MetricNames.Kernel or MetricNames.KernelError => 2,
+            MetricNames.Precision or MetricNames.Recall => PrecisionRecall.Neighbours + 1,
+            MetricNames.Density or MetricNames.Coverage => DensityCoverage.Neighbours + 1,
+            _ => 0,
+        };
 
-        return false;
-    }
+    /// <summary>Returns the number of bins for so many images. With fewer than about 20 images in a bin, NDB's test would miss most differences.</summary>
+    internal int CountBins(int images) => Math.Min(images, Math.Clamp(images / 20, 2, MostBins));
+
+    internal bool Wants(params string[] metrics) => metrics.Any(Metrics.Contains);
 
     /// <exception cref="EvaluationException">A value is out of range. The message says what is allowed.</exception>
     internal void Check()
@@ -69,15 +77,10 @@ public sealed record EvaluationSettings
             throw new EvaluationException($"samples is {Samples}; allowed: {MinSamples} to {MaxSamples}");
         }
 
-        if (Bins < 2 || Bins > Samples)
-        {
-            throw new EvaluationException($"bins is {Bins}; allowed: 2 to {Samples}, the number of samples");
-        }
-
-        if (Metrics.Except(EvaluationMetrics.All).FirstOrDefault() is { } unknown)
+        if (Metrics.Except(MetricNames.Evaluated).FirstOrDefault() is { } unknown)
         {
             throw new EvaluationException(
-                $"metrics contains \"{unknown}\"; allowed: {string.Join(", ", EvaluationMetrics.All)}{NearestKey.Suggest(unknown, EvaluationMetrics.All)}"
+                $"metrics contains \"{unknown}\"; allowed: {string.Join(", ", MetricNames.Evaluated)}{NearestKey.Suggest(unknown, MetricNames.Evaluated)}"
             );
         }
     }
@@ -90,7 +93,7 @@ public sealed record EvaluationSettings
 /// At least one batch of up to 50 images is always computed.
 /// </param>
 /// <param name="Test">The test split.</param>
-/// <param name="CacheFolder">Folder of trained classifiers and the real images' features. Several processes can share it.</param>
+/// <param name="CacheFolder">Folder of the real images' features. Several processes can share it.</param>
 public sealed record TrialEvaluation(
     int Every,
     int ImagesPerStep,
@@ -101,13 +104,11 @@ public sealed record TrialEvaluation(
 {
     internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
 
-    internal static FieldRule FeaturesRule => NetworkFields.EvaluationRule("classifier", "none");
-
-    internal static FieldRule PerceptualRule => NetworkFields.EvaluationRule("classifier");
+    internal static FieldRule NetworkRule => NetworkFields.EvaluationRule;
 
     /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
     /// <param name="test">Opens the test split of the trial's data set.</param>
-    /// <param name="cacheFolder">Folder of trained classifiers and the real images' features.</param>
+    /// <param name="cacheFolder">Folder of the real images' features.</param>
     /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
     [Setting(
         "evaluation.every",
@@ -131,17 +132,17 @@ public sealed record TrialEvaluation(
     )]
     [Setting(
         "evaluation.features",
-        "Features to compare images by: those of a classifier that is first trained on the data set, or of an exported network (relative to the sweep file). With none, only metrics of pixels are computed.",
-        RuleFrom = nameof(FeaturesRule),
-        WhenAbsent = "classifier",
+        "Features to compare images by: those of the fixed filters, or of an exported network such as InceptionV3 (relative to the sweep file).",
+        RuleFrom = nameof(NetworkRule),
+        WhenAbsent = NetworkFields.Filters,
         When = nameof(FieldConditions.Evaluation)
     )]
     [Setting(
         "evaluation.perceptual",
-        "Network for perceptual_diversity: the classifier, or an exported network such as LPIPS (relative to the sweep file).",
-        RuleFrom = nameof(PerceptualRule),
-        WhenAbsent = "classifier",
-        When = nameof(FieldConditions.FeatureEvaluation)
+        "Network for perceptual_diversity: the fixed filters, or an exported network such as LPIPS (relative to the sweep file).",
+        RuleFrom = nameof(NetworkRule),
+        WhenAbsent = NetworkFields.Filters,
+        When = nameof(FieldConditions.Evaluation)
     )]
     public static TrialEvaluation? Parse(
         TrialSpec trial,
@@ -156,7 +157,6 @@ public sealed record TrialEvaluation(
                 evaluation.ImagesPerStep,
                 TrialSettings.Read<EvaluationSettings>(trial) with
                 {
-                    Metrics = evaluation.Features == "none" ? EvaluationMetrics.PixelMetrics : EvaluationMetrics.All,
                     FeatureNetwork = FileOf(evaluation.Features),
                     PerceptualNetwork = FileOf(evaluation.Perceptual),
                 },
@@ -226,16 +226,11 @@ public sealed record EvaluationResult(int? Step, int Images, IReadOnlyList<Metri
     private static readonly JsonSerializerOptions _json = new()
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        WriteIndented = true,
-        NewLine = "\n",
+        Converters = { new NonFiniteAsNullConverter() },
     };
 
-    /// <summary>All metrics by name.</summary>
-    public IReadOnlyDictionary<string, double> Metrics =>
-        new SortedDictionary<string, double>(
-            Sets.SelectMany(set => set.Metrics).ToDictionary(),
-            StringComparer.Ordinal
-        );
+    /// <inheritdoc cref="MetricSet.Merge"/>
+    public IReadOnlyDictionary<string, double> Metrics => MetricSet.Merge(Sets);
 
     /// <summary>
     /// Returns the result as JSON. The field <c>figures</c> has all metrics by name, and <c>sets</c> has the same metrics grouped by network. NaN and
@@ -247,20 +242,15 @@ public sealed record EvaluationResult(int? Step, int Images, IReadOnlyList<Metri
             {
                 Step,
                 Images,
-                Figures = Finite(Metrics),
+                Figures = Metrics,
                 Sets = Sets.Select(set => new
                 {
                     set.Net,
                     set.Against,
-                    Figures = Finite(set.Metrics),
+                    set.Direction,
+                    Figures = set.Metrics,
                 }),
             },
             _json
-        );
-
-    private static Dictionary<string, double?> Finite(IReadOnlyDictionary<string, double> figures) =>
-        figures.ToDictionary(
-            figure => figure.Key,
-            figure => double.IsFinite(figure.Value) ? figure.Value : (double?)null
         );
 }

@@ -10,39 +10,55 @@ namespace DivCo.Training.Evaluation;
 /// Generates the images of an evaluation, and computes the values that the metrics need. The work is split into calls. Any worker can run any call,
 /// and always gets the same bits.
 /// </summary>
-/// <param name="task">Task with the conditions of the test split.</param>
-/// <param name="standIn">Supplies other images to evaluate instead of generated ones. Null to generate images with the task.</param>
-/// <param name="isReal">True if <paramref name="standIn"/> supplies real images.</param>
+/// <param name="generate">Returns the images of a batch, [rows, C, H, W].</param>
+/// <param name="isReal">True if the images are real ones.</param>
 internal sealed class GeneratedImages(
-    GanTask task,
     EvaluationSettings settings,
     EvaluationNets nets,
     Dataset test,
-    StandIn? standIn = null,
-    bool isReal = false
+    EvaluationPlan plan,
+    Func<SampleChunk, Tensor> generate,
+    bool isReal
 )
 {
-    private readonly PhiloxStream _latents = new(settings.Seed, StreamPurpose.EvaluationLatent);
     private readonly int[] _dimensions = RealStatistics.DimensionsOf(settings, test);
     private readonly double _hitDistance = test is Modes modes ? ModeCoverage.HitDistance(modes) : 0;
 
-    public int Conditions => task.Conditions;
+    public Dataset Test => test;
 
     public EvaluationShape Shape { get; } = EvaluationShape.Create(settings, nets, test, isReal);
 
     /// <summary>All calls, in the order in which their results are needed.</summary>
     public IReadOnlyList<EvaluationCall> Calls { get; } =
-        EvaluationCall.CreateAll(
-            EvaluationPlan.Create(test, task.Conditions, settings.Samples, settings.Seed),
-            EvaluationShape.Create(settings, nets, test, isReal)
-        );
+        EvaluationCall.CreateAll(plan, EvaluationShape.Create(settings, nets, test, isReal));
+
+    /// <summary>Prepares the evaluation of a generator.</summary>
+    /// <param name="task">Task with the conditions of <paramref name="test"/>.</param>
+    public static GeneratedImages Create(GanTask task, EvaluationSettings settings, EvaluationNets nets, Dataset test)
+    {
+        var stream = new PhiloxStream(settings.Seed, StreamPurpose.EvaluationLatent);
+        var plan = EvaluationPlan.Create(test, task.Conditions, settings.Samples, settings.Seed);
+        return new GeneratedImages(settings, nets, test, plan, Generate, isReal: false);
+
+        Tensor Generate(SampleChunk chunk)
+        {
+            var latents = new HostTensor<float>(chunk.Rows, task.LatentDim);
+            for (var i = 0; i < chunk.Rows; i++)
+            {
+                var latent = latents.Values.Slice(i * task.LatentDim, task.LatentDim);
+                LatentAugmentation.DrawNormals(stream, time: 1, chunk.Condition, chunk.First + i, latent);
+            }
+
+            return task.Generate(task.State, chunk.Condition, latents.Tensor).contiguous();
+        }
+    }
 
     /// <summary>Returns the index in <see cref="RealImages.Targets"/> of the real images with which the call's images are compared.</summary>
     public int TargetOf(EvaluationCall call) => RealImages.TargetOf(test, call.Chunk.Condition);
 
     /// <summary>Returns the result of each call. The calls run as their results are taken.</summary>
     public IEnumerable<byte[]> ComputeAll(BatchRunner runner) =>
-        runner.Run(isReal ? "analysing real images" : "generating images", Calls.Count, call =>
+        runner.Run(isReal ? "analysing images" : "generating images", Calls.Count, call =>
             Calls[(int)call].Compute(this)
         );
 
@@ -51,18 +67,23 @@ internal sealed class GeneratedImages(
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var (images, found) = task.Device.Evaluate(() =>
+        var (images, found) = nets.Device.Evaluate(() =>
         {
-            var generated = Generate(chunk);
+            var generated = generate(chunk);
             return (generated, nets.Features?.Features(generated));
         });
         var features = found is null ? [] : ComputeDevice.Read<float>(found);
-        var pixels = ComputeDevice.Read<float>(images);
+        var pixels = ComputeDevice.Read<float>(images).Chunk(test.ImageLength);
         return new ImageValues(
             features,
-            Project(pixels, chunk.Rows),
-            Shape.HasModes ? Hits(pixels, chunk, (Modes)test) : []
+            [.. pixels.SelectMany(image => _dimensions.Select(dimension => image[dimension]))],
+            Shape.HasModes ? [.. pixels.Select(FindMode)] : []
         );
+
+        int FindMode(float[] image) =>
+            (chunk.Condition * Modes.ModesPerClass)
+                + ModeCoverage.ModeOf(image, chunk.Condition, (Modes)test, _hitDistance)
+            ?? -1;
     }
 
     /// <summary>Generates images of one condition, and compares them with each other and with the correct images for the condition.</summary>
@@ -70,10 +91,10 @@ internal sealed class GeneratedImages(
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var (images, vectors) = task.Device.Evaluate(() =>
+        var (images, vectors) = nets.Device.Evaluate(() =>
         {
-            var generated = Generate(new SampleChunk(condition, 0, EvaluationPlan.PairImages));
-            return (generated, nets.Perceptual?.Embed(generated));
+            var generated = generate(new SampleChunk(condition, 0, EvaluationPlan.PairImages));
+            return (generated, nets.Perceptual?.Features(generated));
         });
         double[] distances = vectors is null ? [] : Distances(vectors, condition);
         if (!Shape.HasErrors && !Shape.HasGreys)
@@ -93,77 +114,17 @@ internal sealed class GeneratedImages(
         T[] OfEach<T>(Func<float[], T> figure) => [.. pixels.Chunk(test.ImageLength).Select(figure)];
     }
 
-    /// <summary>Returns the perceptual distances between the images of random pairs.</summary>
+    /// <summary>Returns the perceptual distances between the images of random pairs: the squared distances between their vectors.</summary>
     private double[] Distances(Tensor vectors, int condition)
     {
         var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, settings.Seed, condition);
         var (one, other) = (Rows(pairs.Select(pair => pair.One)), Rows(pairs.Select(pair => pair.Other)));
-        return PerceptualDistance.Compute(vectors.index_select(0, one), vectors.index_select(0, other));
+        var difference = vectors.index_select(0, one).to(float64) - vectors.index_select(0, other).to(float64);
+        return ComputeDevice.Read<double>(difference.mul(difference).sum(dim: 1));
     }
 
     private Tensor Rows(IEnumerable<int> rows) =>
-        task.Device.From<long>([.. rows.Select(row => (long)row)], EvaluationPlan.PairImages);
-
-    private Tensor Generate(SampleChunk chunk)
-    {
-        if (standIn is not null)
-        {
-            var images = new HostTensor<float>([chunk.Rows, .. test.ImageSize.Shape(test.Channels)]);
-            for (var i = 0; i < chunk.Rows; i++)
-            {
-                standIn(chunk.Condition, chunk.First + i, images.Values.Slice(i * test.ImageLength, test.ImageLength));
-            }
-
-            return task.Device.Upload(images);
-        }
-
-        var latents = new HostTensor<float>(chunk.Rows, task.LatentDim);
-        for (var i = 0; i < chunk.Rows; i++)
-        {
-            LatentAugmentation.DrawNormals(
-                _latents,
-                time: 1,
-                chunk.Condition,
-                chunk.First + i,
-                latents.Values.Slice(i * task.LatentDim, task.LatentDim)
-            );
-        }
-
-        return task.Generate(task.State, chunk.Condition, latents.Tensor).contiguous();
-    }
-
-    private float[] Project(ReadOnlySpan<float> images, int rows)
-    {
-        var length = images.Length / rows;
-        var projected = new float[rows * _dimensions.Length];
-        for (var i = 0; i < rows && projected.Length > 0; i++)
-        {
-            SampleBins.Project(
-                images.Slice(i * length, length),
-                _dimensions,
-                projected.AsSpan(i * _dimensions.Length, _dimensions.Length)
-            );
-        }
-
-        return projected;
-    }
-
-    private int[] Hits(ReadOnlySpan<float> images, SampleChunk chunk, Modes modes)
-    {
-        var hits = new int[chunk.Rows];
-        for (var i = 0; i < hits.Length; i++)
-        {
-            var mode = ModeCoverage.ModeOf(
-                images.Slice(i * modes.ImageLength, modes.ImageLength),
-                chunk.Condition,
-                modes,
-                _hitDistance
-            );
-            hits[i] = mode is { } hit ? (chunk.Condition * Modes.ModesPerClass) + hit : -1;
-        }
-
-        return hits;
-    }
+        nets.Device.From<long>([.. rows.Select(row => (long)row)], EvaluationPlan.PairImages);
 }
 
 /// <summary>Values computed for the generated images of one call.</summary>

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
@@ -26,12 +27,11 @@ internal static class MetricSets
         var sampled = images.Calls.Where(call => !call.IsPairs).ToLookup(images.TargetOf, call => call.Chunk.Rows);
         var generated = real.Select((target, i) => new Samples(sampled[i].Sum() * shape.Features, target.Bins))
             .ToList();
-        List<ConditionValues> conditions = [];
         foreach (var (call, result) in images.Calls.Zip(results))
         {
             if (call.IsPairs)
             {
-                conditions.Add(EvaluationCall.DecodePairs(result, shape));
+                generated[images.TargetOf(call)].Conditions.Add(EvaluationCall.DecodePairs(result, shape));
             }
             else
             {
@@ -39,20 +39,53 @@ internal static class MetricSets
             }
         }
 
-        var leftOut = FindMissing(settings, real);
+        settings = settings with { Metrics = [.. settings.Metrics.Except(FindMissing(settings, real).Keys)] };
+        var directions = real.Zip(generated, (target, samples) =>
+                Compare(settings, nets, target, images, samples, runner)
+            )
+            .ToList();
+        return directions is [var toB, var toA]
+            ?
+            [
+                .. toB.Zip(toA, Average),
+                .. toB.Select(set => set with { Direction = "AtoB" }),
+                .. toA.Select(set => set with { Direction = "BtoA" }),
+            ]
+            : directions[0];
+    }
+
+    /// <summary>Returns the requested metrics that can't be computed because there are too few test images, each with a message for users.</summary>
+    public static IReadOnlyDictionary<string, string> FindMissing(
+        EvaluationSettings settings,
+        IReadOnlyList<RealStatistics> real
+    )
+    {
+        var images = real.Min(target => target.Features?.Count ?? int.MaxValue);
+        return MetricNames
+            .Evaluated.Where(metric => settings.Wants(metric) && images < EvaluationSettings.MinTestImages(metric))
+            .ToDictionary(
+                metric => metric,
+                metric => $"needs {EvaluationSettings.MinTestImages(metric)} test images, found {images}"
+            );
+    }
+
+    /// <summary>Computes the metrics of one direction of translation, or all of them if there is only one.</summary>
+    private static List<MetricSet> Compare(
+        EvaluationSettings settings,
+        EvaluationNets nets,
+        RealStatistics real,
+        GeneratedImages images,
+        Samples generated,
+        BatchRunner runner
+    )
+    {
+        var (shape, conditions) = (images.Shape, generated.Conditions);
         var ofEach = $"{conditions.Count} conditions, {EvaluationPlan.PairImages}";
         var sets = new List<MetricSet>();
         if (nets.Features is { } net)
         {
-            Add(
-                net.Name,
-                $"{Counts(real.Select(target => target.Features!.Count))} images of the test split",
-                Means(
-                    real.Zip(generated, (target, samples) =>
-                        OfFeatures(settings, target, new FeatureRows(samples.Features, net.Length), runner)
-                    )
-                )
-            );
+            var features = new FeatureRows(generated.Features, net.Length);
+            Add(net.Name, $"{real.Features!.Count} real images", OfFeatures(settings, real, features, runner));
         }
 
         if (shape.HasDistances)
@@ -60,7 +93,7 @@ internal static class MetricSets
             Add(
                 nets.Perceptual!.Name,
                 $"{ofEach} random pairs of {EvaluationPlan.PairImages} images each",
-                [(EvaluationMetrics.Perceptual, conditions.Average(condition => condition.Distances.Average()))]
+                [(MetricNames.Perceptual, conditions.Average(condition => condition.Distances.Average()))]
             );
         }
 
@@ -70,9 +103,9 @@ internal static class MetricSets
                 "pixels",
                 $"the targets of {ofEach} images each",
                 [
-                    (EvaluationMetrics.TargetError, conditions.Average(condition => condition.Errors.Average())),
+                    (MetricNames.TargetError, conditions.Average(condition => condition.Errors.Average())),
                     (
-                        EvaluationMetrics.NearestError,
+                        MetricNames.NearestError,
                         conditions.Average(condition => condition.Errors.Take(EvaluationPlan.NearestOf).Min())
                     ),
                 ]
@@ -86,13 +119,13 @@ internal static class MetricSets
                 $"the {Fills.Greys} fillings of {ofEach} images each",
                 [
                     (
-                        EvaluationMetrics.Modes,
+                        MetricNames.ModeCoverage,
                         conditions.Average(condition =>
                             (double)condition.Greys.Where(grey => grey >= 0).Distinct().Count() / Fills.Greys
                         )
                     ),
                     (
-                        EvaluationMetrics.ModeHits,
+                        MetricNames.ModeHits,
                         conditions.Average(condition =>
                             (double)condition.Greys.Count(grey => grey >= 0) / condition.Greys.Length
                         )
@@ -101,25 +134,28 @@ internal static class MetricSets
             );
         }
 
-        if (shape.Pixels > 0)
+        if (real.Bins is { TrainingCounts: var expected } bins)
         {
+            var counts = bins.Count(generated.Bins);
             Add(
                 "pixels",
-                $"{real[0].Bins!.TrainingCounts.Length} bins of {Counts(real.Select(target => target.Bins!.TrainingCounts.Sum()))} training images",
-                Means(real.Zip(generated, (target, samples) => OfBins(target.Bins!, samples.Bins)))
+                $"{expected.Length} bins of {expected.Sum()} real images",
+                [
+                    (MetricNames.DifferentBins, BinCounts.StatisticallyDifferent(expected, counts)),
+                    (MetricNames.Divergence, BinCounts.JensenShannonDivergence(expected, counts)),
+                ]
             );
         }
 
         if (shape.HasModes)
         {
-            var hits = generated[0].ModeHits;
-            var total = images.Conditions * Modes.ModesPerClass;
+            var (hits, total) = (generated.ModeHits, ((Modes)images.Test).Classes * Modes.ModesPerClass);
             Add(
                 "pixels",
                 $"the {total} known modes",
                 [
-                    (EvaluationMetrics.Modes, (double)hits.Where(hit => hit >= 0).Distinct().Count() / total),
-                    (EvaluationMetrics.ModeHits, (double)hits.Count(hit => hit >= 0) / hits.Count),
+                    (MetricNames.ModeCoverage, (double)hits.Where(hit => hit >= 0).Distinct().Count() / total),
+                    (MetricNames.ModeHits, (double)hits.Count(hit => hit >= 0) / hits.Count),
                 ]
             );
         }
@@ -128,9 +164,7 @@ internal static class MetricSets
 
         void Add(string net, string against, IEnumerable<(string Name, double Value)> figures)
         {
-            var wanted = figures
-                .Where(figure => settings.Wants(figure.Name) && !leftOut.ContainsKey(figure.Name))
-                .ToDictionary(figure => figure.Name, figure => figure.Value);
+            var wanted = figures.Where(figure => settings.Wants(figure.Name)).ToDictionary();
             if (wanted.Count > 0)
             {
                 sets.Add(
@@ -140,41 +174,17 @@ internal static class MetricSets
         }
     }
 
-    /// <summary>Returns the requested metrics that can't be computed because there are too few test images, each with a message for users.</summary>
-    public static IReadOnlyDictionary<string, string> FindMissing(
-        EvaluationSettings settings,
-        IReadOnlyList<RealStatistics> real
-    )
+    /// <summary>Averages each metric over the two directions of translation. Their errors are independent.</summary>
+    private static MetricSet Average(MetricSet one, MetricSet other)
     {
-        var images = real.Min(target => target.Features?.Count ?? int.MaxValue);
-        return EvaluationMetrics
-            .FeatureMetrics.Where(metric => settings.Wants(metric) && images < EvaluationMetrics.MinTestImages(metric))
-            .ToDictionary(
-                metric => metric,
-                metric => $"needs {EvaluationMetrics.MinTestImages(metric)} test images, found {images}"
-            );
-    }
+        var means = new SortedDictionary<string, double>(StringComparer.Ordinal);
+        foreach (var (name, value) in one.Metrics)
+        {
+            var second = other.Metrics[name];
+            means[name] = (MetricNames.IsError(name) ? double.Hypot(value, second) : value + second) / 2;
+        }
 
-    /// <summary>Formats the numbers of images for all directions of translation.</summary>
-    private static string Counts(IEnumerable<int> ofTargets) => string.Join(" and ", ofTargets);
-
-    /// <summary>Averages each metric over the directions of translation.</summary>
-    private static IEnumerable<(string Name, double Value)> Means(
-        IEnumerable<IEnumerable<(string Name, double Value)>> ofTargets
-    ) =>
-        ofTargets
-            .SelectMany(figures => figures)
-            .GroupBy(figure => figure.Name)
-            .Select(figure => (figure.Key, figure.Average(target => target.Value)));
-
-    private static IEnumerable<(string Name, double Value)> OfBins(SampleBins bins, List<int> assigned)
-    {
-        var counts = bins.Count(assigned);
-        return
-        [
-            (EvaluationMetrics.DifferentBins, BinCounts.StatisticallyDifferent(bins.TrainingCounts, counts)),
-            (EvaluationMetrics.Divergence, BinCounts.JensenShannonDivergence(bins.TrainingCounts, counts)),
-        ];
+        return new MetricSet(one.Net, "both domains (the mean of both directions)", means);
     }
 
     private static IEnumerable<(string Name, double Value)> OfFeatures(
@@ -187,18 +197,21 @@ internal static class MetricSets
         var features = real.Features!;
         if (real.Gaussian is { } gaussian)
         {
-            yield return (EvaluationMetrics.Frechet, FrechetDistance.Compute(gaussian, Gaussian.Fit(generated)));
+            var fitted = Gaussian.Fit(generated);
+            var distance = FrechetDistance.Compute(gaussian, fitted);
+            yield return (MetricNames.Frechet, distance);
+            yield return (
+                MetricNames.FrechetError,
+                double.IsNaN(distance) ? distance : FrechetDistance.ComputeError(gaussian, fitted, generated)
+            );
         }
 
-        if (
-            settings.Wants(EvaluationMetrics.Kernel, EvaluationMetrics.KernelError)
-            && features.Count >= EvaluationMetrics.MinTestImages(EvaluationMetrics.Kernel)
-        )
+        if (settings.Wants(MetricNames.Kernel, MetricNames.KernelError))
         {
             var block = Math.Clamp(Math.Min(features.Count, generated.Count) / Blocks, 2, KernelDistance.BlockSize);
             var kernel = KernelDistance.Compute(features, generated, settings.Seed, block);
-            yield return (EvaluationMetrics.Kernel, kernel.Mean);
-            yield return (EvaluationMetrics.KernelError, kernel.StandardError);
+            yield return (MetricNames.Kernel, kernel.Value);
+            yield return (MetricNames.KernelError, kernel.Error);
         }
 
         if (real.Near is { } near)
@@ -208,15 +221,15 @@ internal static class MetricSets
                 Neighbourhoods.Fit(generated, PrecisionRecall.Neighbours, runner),
                 runner
             );
-            yield return (EvaluationMetrics.Precision, precisionRecall.Precision);
-            yield return (EvaluationMetrics.Recall, precisionRecall.Recall);
+            yield return (MetricNames.Precision, precisionRecall.Precision);
+            yield return (MetricNames.Recall, precisionRecall.Recall);
         }
 
         if (real.Wide is { } wide)
         {
             var densityCoverage = DensityCoverage.Compute(wide, generated, DensityCoverage.Neighbours, runner);
-            yield return (EvaluationMetrics.Density, densityCoverage.Density);
-            yield return (EvaluationMetrics.Coverage, densityCoverage.Coverage);
+            yield return (MetricNames.Density, densityCoverage.Density);
+            yield return (MetricNames.Coverage, densityCoverage.Coverage);
         }
     }
 
@@ -232,6 +245,8 @@ internal static class MetricSets
 
         public List<int> ModeHits { get; } = [];
 
+        public List<ConditionValues> Conditions { get; } = [];
+
         public void Add(ImageValues values)
         {
             values.Features.CopyTo(Features, _filled);
@@ -245,82 +260,16 @@ internal static class MetricSets
 /// <summary>Metrics that were computed with the same network, or directly from pixels.</summary>
 /// <param name="Net">Name of the network that computed the features, or "pixels". Metrics can't be interpreted without it.</param>
 /// <param name="Against">Description of the data that the generated images were compared with.</param>
-/// <param name="Metrics">Values by the names in <see cref="EvaluationMetrics"/>.</param>
-public sealed record MetricSet(string Net, string Against, IReadOnlyDictionary<string, double> Metrics);
-
-/// <summary>Public names of the metrics of an evaluation.</summary>
-public static class EvaluationMetrics
+/// <param name="Metrics">Values by the names in <see cref="MetricNames.Evaluated"/>.</param>
+public sealed record MetricSet(string Net, string Against, IReadOnlyDictionary<string, double> Metrics)
 {
-    /// <summary>Frechet distance (FID) between the features of real and generated images. Lower is better.</summary>
-    public const string Frechet = "frechet_distance";
+    /// <summary>AtoB or BtoA if the metrics are those of one direction of translation. Otherwise null.</summary>
+    public string? Direction { get; init; }
 
-    /// <summary>Kernel distance (KID) between the features of real and generated images. Lower is better.</summary>
-    public const string Kernel = "kernel_distance";
-
-    /// <summary>Standard error of the kernel distance.</summary>
-    public const string KernelError = "kernel_distance_error";
-
-    public const string Precision = "precision";
-
-    public const string Recall = "recall";
-
-    public const string Density = "density";
-
-    public const string Coverage = "coverage";
-
-    /// <summary>Mean perceptual distance between two images of the same condition. Higher is more diverse.</summary>
-    public const string Perceptual = "perceptual_diversity";
-
-    /// <summary>
-    /// Number of bins that have a significantly higher or lower share of the generated images than of the training images. A bin is a cluster of
-    /// similar training images. Lower is better.
-    /// </summary>
-    public const string DifferentBins = "ndb";
-
-    /// <summary>
-    /// Jensen-Shannon divergence between two distributions over the bins: that of the training images and that of the generated images. Lower is
-    /// better.
-    /// </summary>
-    public const string Divergence = "jsd";
-
-    /// <summary>Share of a condition's modes that were generated at least once. Only for synthetic data sets.</summary>
-    public const string Modes = "mode_coverage";
-
-    /// <summary>Share of generated images that show a mode of their condition. Only for synthetic data sets.</summary>
-    public const string ModeHits = "mode_hits";
-
-    /// <summary>Mean L1 distance between a generated image and the target image of its pair. Lower is better.</summary>
-    public const string TargetError = "l1_error";
-
-    /// <summary>
-    /// Like <see cref="TargetError"/>, but only the best of 20 images generated for each input counts. The value only falls if the images vary in the
-    /// same way as the targets. Lower is better.
-    /// </summary>
-    public const string NearestError = "l1_best_of_20";
-
-    /// <summary>Metrics that need the features of a network.</summary>
-    public static IReadOnlyList<string> FeatureMetrics { get; } =
-    [Frechet, Kernel, KernelError, Precision, Recall, Density, Coverage];
-
-    /// <summary>Metrics that only need pixels.</summary>
-    public static IReadOnlyList<string> PixelMetrics { get; } =
-    [DifferentBins, Divergence, Modes, ModeHits, TargetError, NearestError];
-
-    /// <summary>
-    /// Returns the minimum number of test images for a metric. For example, metrics that use the k nearest neighbours of an image need k + 1 images.
-    /// </summary>
-    public static int MinTestImages(string metric) =>
-        metric switch
-        {
-            Frechet or Kernel or KernelError => 2,
-            Precision or Recall => PrecisionRecall.Neighbours + 1,
-            Density or Coverage => DensityCoverage.Neighbours + 1,
-            _ => 0,
-        };
-
-    /// <summary>
-    /// All metrics. <see cref="Modes"/> and <see cref="ModeHits"/> exist only for synthetic data sets, <see cref="TargetError"/> and
-    /// <see cref="NearestError"/> only for pairs.
-    /// </summary>
-    public static IReadOnlyList<string> All { get; } = [.. FeatureMetrics, Perceptual, .. PixelMetrics];
+    /// <summary>Returns all metrics by name. For two domains, they are the means of both directions.</summary>
+    internal static IReadOnlyDictionary<string, double> Merge(IEnumerable<MetricSet> sets) =>
+        new SortedDictionary<string, double>(
+            sets.Where(set => set.Direction is null).SelectMany(set => set.Metrics).ToDictionary(),
+            StringComparer.Ordinal
+        );
 }

@@ -1,8 +1,10 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
+using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -11,29 +13,69 @@ namespace DivCo.Training.Evaluation;
 /// <param name="number">Index of the replaced image's latent, among all latents of the condition.</param>
 internal delegate void StandIn(int condition, int number, Span<float> chw);
 
-/// <summary>Real images of a data set: all labelled images, the targets of pairs, or the images of one or both domains.</summary>
-internal abstract class RealImages
+/// <summary>Copies an image: channels, then rows, then columns, in [-1, 1].</summary>
+internal delegate void CopyImage(int index, Span<float> chw);
+
+/// <summary>Real images of a data set: all labelled images, the targets of pairs, or the images of one domain.</summary>
+internal sealed record RealImages(int Count, CopyImage Copy)
 {
-    public abstract int Count { get; }
-
-    /// <param name="chw">Receives channels, then rows, then columns, in [-1, 1].</param>
-    public abstract void Copy(int index, Span<float> chw);
-
-    public static RealImages Create(Dataset dataset) =>
-        dataset switch
-        {
-            LabelledImages labelled => new Labelled(labelled),
-            ImagePairs pairs => new PairTargets(pairs),
-            ImageDomains domains => new Domains(domains),
-            _ => throw new ArgumentException($"{dataset.Name} is of no known kind", nameof(dataset)),
-        };
+    private const int ValuesPerBatch = 1 << 22;
 
     /// <summary>
     /// Returns the real images with which generated images are compared. If the data set has two domains, the result has two entries: the images of B
     /// for translations of A, and the images of A for translations of B. Otherwise, it has one entry.
     /// </summary>
     public static IReadOnlyList<RealImages> Targets(Dataset dataset) =>
-        dataset is ImageDomains domains ? [new DomainB(domains), new DomainA(domains)] : [Create(dataset)];
+        dataset switch
+        {
+            LabelledImages labelled => [new(labelled.Count, labelled.CopyImage)],
+            ImagePairs pairs =>
+            [
+                new(pairs.Count, (index, chw) =>
+                    pairs.CopyPair(index, Augmentation.None, new float[pairs.InputLength], chw)
+                ),
+            ],
+            ImageDomains domains =>
+            [
+                new(domains.CountB, (index, chw) => domains.CopyB(index, Augmentation.None, chw)),
+                new(domains.CountA, (index, chw) => domains.CopyA(index, Augmentation.None, chw)),
+            ],
+            _ => throw new ArgumentException($"{dataset.Name} is of no known kind", nameof(dataset)),
+        };
+
+    /// <summary>Returns images as a tensor, [indices, C, H, W].</summary>
+    /// <param name="form">A data set with the images' size and channels.</param>
+    public static Tensor Upload(ComputeDevice device, Dataset form, IReadOnlyList<int> indices, CopyImage copy)
+    {
+        var images = new HostTensor<float>([indices.Count, .. form.ImageSize.Shape(form.Channels)]);
+        for (var i = 0; i < indices.Count; i++)
+        {
+            copy(indices[i], images.Values.Slice(i * form.ImageLength, form.ImageLength));
+        }
+
+        return device.Upload(images);
+    }
+
+    /// <summary>Returns the features of some of the images, [indices, F].</summary>
+    /// <param name="form">A data set with the images' size and channels.</param>
+    public float[] Describe(int[] indices, Dataset form, IFeatureNet net, ComputeDevice device, BatchRunner runner)
+    {
+        var rows = Math.Clamp(ValuesPerBatch / form.ImageLength, 1, EvaluationPlan.Rows);
+        var (features, batches) = (new float[indices.Length * net.Length], indices.Chunk(rows).ToList());
+        foreach (var (batch, found) in runner.Run("analysing real images", batches.Count, Compute).Index())
+        {
+            found.CopyTo(features, batch * rows * net.Length);
+        }
+
+        return features;
+
+        float[] Compute(long batch)
+        {
+            using var scope = NewDisposeScope();
+            var images = Upload(device, form, batches[(int)batch], Copy);
+            return ComputeDevice.Read<float>(device.Evaluate(() => net.Features(images)));
+        }
+    }
 
     /// <summary>Returns the index in <see cref="Targets"/> of the real images with which a condition's images are compared.</summary>
     public static int TargetOf(Dataset dataset, int condition) =>
@@ -137,50 +179,4 @@ internal abstract class RealImages
     /// </summary>
     private static int[] ReverseOfChoose(int count, PhiloxStream stream) =>
         [.. RandomOrder.Shuffle(count, stream, sample: 0, time: 4).Reverse()];
-
-    private sealed class Labelled(LabelledImages images) : RealImages
-    {
-        public override int Count => images.Count;
-
-        public override void Copy(int index, Span<float> chw) => images.CopyImage(index, chw);
-    }
-
-    private sealed class PairTargets(ImagePairs pairs) : RealImages
-    {
-        public override int Count => pairs.Count;
-
-        public override void Copy(int index, Span<float> chw) =>
-            pairs.CopyPair(index, Augmentation.None, new float[pairs.InputLength], chw);
-    }
-
-    private sealed class DomainA(ImageDomains domains) : RealImages
-    {
-        public override int Count => domains.CountA;
-
-        public override void Copy(int index, Span<float> chw) => domains.CopyA(index, Augmentation.None, chw);
-    }
-
-    private sealed class DomainB(ImageDomains domains) : RealImages
-    {
-        public override int Count => domains.CountB;
-
-        public override void Copy(int index, Span<float> chw) => domains.CopyB(index, Augmentation.None, chw);
-    }
-
-    private sealed class Domains(ImageDomains domains) : RealImages
-    {
-        public override int Count => domains.CountA + domains.CountB;
-
-        public override void Copy(int index, Span<float> chw)
-        {
-            if (index < domains.CountA)
-            {
-                domains.CopyA(index, Augmentation.None, chw);
-            }
-            else
-            {
-                domains.CopyB(index - domains.CountA, Augmentation.None, chw);
-            }
-        }
-    }
 }

@@ -3,7 +3,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -15,36 +14,36 @@ internal sealed class RealStatistics
 {
     /// <param name="nets">Networks of the evaluation. Without a feature network, feature statistics are skipped.</param>
     /// <param name="training">Training images, which define the bins.</param>
-    /// <param name="test">Test images, whose features are compared.</param>
+    /// <param name="reference">The images whose features are compared.</param>
     /// <param name="target">Index in <see cref="RealImages.Targets"/>.</param>
     private RealStatistics(
         EvaluationSettings settings,
         EvaluationNets nets,
         Dataset training,
-        Dataset test,
+        Dataset reference,
         int target,
         BatchRunner runner
     )
     {
-        var (samples, seed) = (settings.Samples / RealImages.Targets(test).Count, settings.Seed);
+        var (samples, seed) = (settings.Samples / RealImages.Targets(reference).Count, settings.Seed);
         if (nets.Features is { } net)
         {
-            var real = RealImages.Targets(test)[target];
+            var real = RealImages.Targets(reference)[target];
             var places = RealImages.Choose(real.Count, samples, seed);
-            var key = $"{Key(test, places)}\n{net.Name}\n{nets.Device.HardwareClass}";
+            var key = $"{Key(reference, places)}\n{net.Name}\n{nets.Device.HardwareClass}";
             var values = nets.Cache.GetOrCompute(
                 $"features {key}",
                 places.Length * net.Length,
-                () => FeaturesOf(net, nets.Device, real, test, places, runner),
+                () => real.Describe(places, reference, net, nets.Device, runner),
                 runner.Abort
             );
             var features = Features = new FeatureRows(values, net.Length);
-            Gaussian = Has(EvaluationMetrics.Frechet) ? Gaussian.Fit(features) : null;
-            Near = Has(EvaluationMetrics.Precision, EvaluationMetrics.Recall) ? Fit(PrecisionRecall.Neighbours) : null;
-            Wide = Has(EvaluationMetrics.Density, EvaluationMetrics.Coverage) ? Fit(DensityCoverage.Neighbours) : null;
+            Gaussian = Has(MetricNames.Frechet, MetricNames.FrechetError) ? Gaussian.Fit(features) : null;
+            Near = Has(MetricNames.Precision, MetricNames.Recall) ? Fit(PrecisionRecall.Neighbours) : null;
+            Wide = Has(MetricNames.Density, MetricNames.Coverage) ? Fit(DensityCoverage.Neighbours) : null;
 
             bool Has(params string[] metrics) =>
-                settings.Wants(metrics) && features.Count >= EvaluationMetrics.MinTestImages(metrics[0]);
+                settings.Wants(metrics) && features.Count >= EvaluationSettings.MinTestImages(metrics[0]);
 
             Neighbourhoods Fit(int neighbours) =>
                 new(
@@ -58,11 +57,11 @@ internal sealed class RealStatistics
                 );
         }
 
-        if (DimensionsOf(settings, test) is { Length: > 0 } dimensions)
+        if (DimensionsOf(settings, reference) is { Length: > 0 } dimensions)
         {
             var real = RealImages.Targets(training)[target];
             var places = RealImages.Choose(real.Count, samples, seed);
-            var bins = Math.Min(settings.Bins, places.Length);
+            var bins = settings.CountBins(places.Length);
             var values = nets.Cache.GetOrCompute(
                 $"{bins} bins {Key(training, places)}",
                 ((2 + bins) * dimensions.Length) + bins,
@@ -73,8 +72,16 @@ internal sealed class RealStatistics
 
             float[] Cluster()
             {
-                var pixels = Pixels(real, test, places, dimensions, runner.Abort);
-                return new SampleBins(pixels, bins, seed, whitening: true, starts: 3, runner).ToArray();
+                var (pixels, image) = (new float[places.Length * dimensions.Length], new float[reference.ImageLength]);
+                foreach (var (i, place) in places.Index())
+                {
+                    runner.Abort.ThrowIfCancellationRequested();
+                    real.Copy(place, image);
+                    Array.ConvertAll(dimensions, dimension => image[dimension]).CopyTo(pixels, i * dimensions.Length);
+                }
+
+                var rows = new FeatureRows(pixels, dimensions.Length);
+                return new SampleBins(rows, bins, seed, whitening: true, starts: 3, runner).ToArray();
             }
         }
 
@@ -90,12 +97,16 @@ internal sealed class RealStatistics
         Dataset training,
         Dataset test,
         BatchRunner runner
-    ) =>
+    )
+    {
+        var reference = settings.Against == Split.Train ? training : test;
+        return
         [
             .. RealImages
-                .Targets(test)
-                .Select((_, target) => new RealStatistics(settings, nets, training, test, target, runner)),
+                .Targets(reference)
+                .Select((_, target) => new RealStatistics(settings, nets, training, reference, target, runner)),
         ];
+    }
 
     public FeatureRows? Features { get; }
 
@@ -112,59 +123,7 @@ internal sealed class RealStatistics
 
     /// <summary>Returns the indices of the pixels that the bins use. Empty if no metric needs bins.</summary>
     public static int[] DimensionsOf(EvaluationSettings settings, Dataset dataset) =>
-        settings.Wants(EvaluationMetrics.DifferentBins, EvaluationMetrics.Divergence)
+        settings.Wants(MetricNames.DifferentBins, MetricNames.Divergence)
             ? SampleBins.Dimensions(dataset.ImageLength, settings.Seed)
             : [];
-
-    /// <returns>[places, F].</returns>
-    private static float[] FeaturesOf(
-        IFeatureNet net,
-        ComputeDevice device,
-        RealImages real,
-        Dataset form,
-        int[] places,
-        BatchRunner runner
-    )
-    {
-        var (features, batches) = (new float[places.Length * net.Length], places.Chunk(EvaluationPlan.Rows).ToList());
-        foreach (var (batch, found) in runner.Run("analysing real images", batches.Count, Compute).Index())
-        {
-            found.CopyTo(features, batch * EvaluationPlan.Rows * net.Length);
-        }
-
-        return features;
-
-        float[] Compute(long batch)
-        {
-            using var scope = NewDisposeScope();
-            var rows = batches[(int)batch];
-            var images = new HostTensor<float>([rows.Length, .. form.ImageSize.Shape(form.Channels)]);
-            for (var i = 0; i < rows.Length; i++)
-            {
-                real.Copy(rows[i], images.Values.Slice(i * form.ImageLength, form.ImageLength));
-            }
-
-            return ComputeDevice.Read<float>(device.Evaluate(() => net.Features(device.Upload(images))));
-        }
-    }
-
-    private static FeatureRows Pixels(
-        RealImages real,
-        Dataset form,
-        int[] places,
-        int[] dimensions,
-        CancellationToken abort
-    )
-    {
-        var pixels = new float[places.Length * dimensions.Length];
-        var image = new float[form.ImageLength];
-        for (var i = 0; i < places.Length; i++)
-        {
-            abort.ThrowIfCancellationRequested();
-            real.Copy(places[i], image);
-            SampleBins.Project(image, dimensions, pixels.AsSpan(i * dimensions.Length, dimensions.Length));
-        }
-
-        return new FeatureRows(pixels, dimensions.Length);
-    }
 }

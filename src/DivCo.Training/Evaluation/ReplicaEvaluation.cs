@@ -16,29 +16,14 @@ internal sealed class ReplicaEvaluation : IDisposable
     private readonly Lock _gate = new();
     private IReadOnlyList<RealStatistics>? _real;
 
-    /// <summary>Opens the networks. This may train the classifier first.</summary>
+    /// <summary>Opens the networks.</summary>
     /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
-    /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
-    public ReplicaEvaluation(
-        TrialEvaluation evaluation,
-        TrainingConfig config,
-        Dataset training,
-        ComputeDevice device,
-        CancellationToken abort
-    )
+    public ReplicaEvaluation(TrialEvaluation evaluation, TrainingConfig config, Dataset training, ComputeDevice device)
     {
-        evaluation.Settings.Check();
         (Evaluation, _training) = (evaluation, training);
-        _nets = new EvaluationNets(
-            evaluation.Settings,
-            training,
-            evaluation.Test,
-            evaluation.CacheFolder,
-            device,
-            new BatchRunner(1, abort)
-        );
+        _nets = new EvaluationNets(evaluation.Settings, training, evaluation.CacheFolder, device);
         Task = TaskCatalog.CreateBlank(config.WithoutTraining(), evaluation.Test, device);
-        Images = new GeneratedImages(Task, evaluation.Settings, _nets, evaluation.Test);
+        Images = GeneratedImages.Create(Task, evaluation.Settings, _nets, evaluation.Test);
     }
 
     public TrialEvaluation Evaluation { get; }
@@ -67,10 +52,7 @@ internal sealed class ReplicaEvaluation : IDisposable
                 var (computed, runner) = (results(), new BatchRunner(1, abort));
                 _real ??= RealStatistics.Compute(settings, _nets, _training, Evaluation.Test, runner);
                 return (
-                    MetricSets
-                        .Compute(settings, _nets, _real, Images, computed, runner)
-                        .SelectMany(set => set.Metrics)
-                        .ToDictionary(),
+                    MetricSet.Merge(MetricSets.Compute(settings, _nets, _real, Images, computed, runner)),
                     MetricSets.FindMissing(settings, _real)
                 );
             }

@@ -203,7 +203,7 @@ internal static class FixedSamples
     /// <summary>Number of latents for each condition.</summary>
     public const int PerCondition = 16;
 
-    /// <summary>Returns the size at which samples are shown and measured. It has at most 256 pixels on a side, and 2^20 values in all channels.</summary>
+    /// <summary>Returns the size at which samples are shown, and their diversity is measured. It has at most 256 pixels on a side, and 2^20 values in all channels.</summary>
     public static ImageSize SizeOf(int channels, ImageSize size)
     {
         var scale = Math.Min(1, Math.Min(256.0 / size.Longer, Math.Sqrt((1 << 20) / ((double)channels * size.Pixels))));
@@ -213,8 +213,15 @@ internal static class FixedSamples
     }
 
     /// <param name="state">The task's state, or a copy of it.</param>
+    /// <param name="inspect">Gets the images of each condition at their full size, [16, C, H, W].</param>
     /// <returns>[picture conditions, 16, C, H, W] in [-1, 1], scaled down to <see cref="SizeOf"/>.</returns>
-    public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed, CancellationToken abort)
+    public static float[] Generate(
+        GanTask task,
+        IReadOnlyList<FlatTensors> state,
+        ulong seed,
+        CancellationToken abort,
+        Action<float[]>? inspect = null
+    )
     {
         var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
         float[] images = [];
@@ -237,8 +244,9 @@ internal static class FixedSamples
 
             var condition = conditions[row];
             var whole = task.Device.Evaluate(() => task.Generate(state, condition, latents.Tensor));
-            var size = Layers.SizeOf(whole);
-            var generated = AreaResize.Apply(ComputeDevice.Read<float>(whole), size, SizeOf((int)whole.shape[1], size));
+            var (size, values) = (Layers.SizeOf(whole), ComputeDevice.Read<float>(whole));
+            inspect?.Invoke(values);
+            var generated = AreaResize.Apply(values, size, SizeOf((int)whole.shape[1], size));
             images = images.Length > 0 ? images : new float[conditions.Count * generated.Length];
             generated.CopyTo(images.AsSpan(row * generated.Length));
         }

@@ -30,9 +30,7 @@ internal static class EvaluationRules
             )
             : null;
 
-    /// <summary>
-    /// Checks that trials have the metric. Some metrics need a data set with known modes, and most need a feature network.
-    /// </summary>
+    /// <summary>Checks that trials have the metric. Some metrics need a data set with known modes.</summary>
     private static Violation? CheckMetric((string Field, string Name) metric, FieldValues space) =>
         metric.Name is MetricNames.ModeCoverage or MetricNames.ModeHits
         && space.Corners.Select(KnownDataset.Of).FirstOrDefault(set => set is { HasModes: false }) is { } other
@@ -40,14 +38,7 @@ internal static class EvaluationRules
                 metric.Field,
                 $"{metric.Name} exists only with dataset.name: {string.Join(" and ", KnownDataset.Names(set => set.HasModes))}, not with {other.Name}; use coverage"
             )
-        : MetricNames.IsEvaluated(metric.Name)
-        && !MetricNames.EvaluatedWithoutNet.Contains(metric.Name)
-        && space.Corners.Any(trial => trial.Evaluation.Features == "none")
-            ? new(
-                metric.Field,
-                $"{metric.Name} needs a feature network, which evaluation.features: none turns off; use features: classifier, or one of {string.Join(", ", MetricNames.EvaluatedWithoutNet)}"
-            )
-        : null;
+            : null;
 
     private static Violation? CheckInterval(FieldValues space) =>
         (
@@ -71,7 +62,8 @@ internal static class EvaluationRules
         long images = Math.Max(1, space.Corners.Min(trial => trial.Evaluation.ImagesPerStep));
         long checkpoint = space.Corners.Min(trial => trial.Checkpoint.Every);
         var steps = (3 * samples / images) + 1;
-        return steps <= checkpoint
+        var isOnlyAtEnd = space.Corners.All(trial => trial.Evaluation.Every >= trial.Steps);
+        return steps <= checkpoint || isOnlyAtEnd
             ? null
             : new(
                 space.FieldOf(ImagesPerStep),

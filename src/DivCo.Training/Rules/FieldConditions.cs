@@ -85,12 +85,6 @@ internal static class FieldConditions
         "cannot be searched alone; write evaluation: {} below trial to have checkpoints evaluated"
     );
 
-    public static readonly FieldCondition FeatureEvaluation = new(
-        "with evaluation: {...} below trial, and features other than none",
-        trial => trial.Evaluation is { Features: not "none" },
-        "is only used by an evaluation with features; write evaluation: {} below trial without features: none, or remove this field"
-    );
-
     public static readonly FieldCondition OurNetworks = new(
         "with at least one built-in network",
         HasOurNetworks,

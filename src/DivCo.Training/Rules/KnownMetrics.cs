@@ -23,10 +23,10 @@ public static class KnownMetrics
         LossKl,
         SamplesPerS,
         EnergyDistance,
+        EnergyError,
         Diversity,
         SampleVariance,
-        .. EvaluatedLower,
-        .. EvaluatedHigher,
+        .. Evaluated,
     ];
 
     /// <summary>Returns each name once, in the order of <see cref="All"/>. Other names follow alphabetically.</summary>
@@ -51,20 +51,20 @@ public static class KnownMetrics
             LossKl => "divergence of encoded latents from the normal distribution",
             SamplesPerS => "conditions that a trial trains on per second",
             EnergyDistance =>
-                "distance between generated and training images: about 0 for real images, above 1 for very bad ones",
+                "distance between generated and training images, by layout and texture: about 0 for real images, above 1 for very bad ones",
+            _ when IsError(metric) =>
+                $"standard error of {metric[..^ErrorSuffix.Length]}: how much it would change with other latents",
             Diversity => "pixel difference between images of one condition; it doesn't measure their quality",
             SampleVariance => "variance of pixels between images of one condition; the lowest value of all conditions",
-            "frechet_distance" =>
-                "feature distance between generated and real images (FID): quality and variety in one number",
-            "kernel_distance" => "feature distance between generated and real images (KID), reliable with few images",
-            "kernel_distance_error" => "standard error of the kernel distance",
-            "ndb" => "number of bins, out of 100, that generated and real images fill differently",
-            "jsd" => "Jensen-Shannon divergence between generated and real images over 100 bins",
-            "precision" => "share of generated images that look real",
-            "recall" => "share of real images that the generator can reproduce",
-            "density" => "closeness of generated to real images; about 1 for real images",
-            "coverage" => "share of real images with a generated image nearby",
-            "perceptual_diversity" =>
+            Frechet => "feature distance between generated and real images (FID): quality and variety in one number",
+            Kernel => "feature distance between generated and real images (KID), reliable with few images",
+            DifferentBins => "number of bins, out of at most 100, that generated and real images fill differently",
+            Divergence => "Jensen-Shannon divergence between generated and real images over the bins of ndb",
+            Precision => "share of generated images that look real",
+            Recall => "share of real images that the generator can reproduce",
+            Density => "closeness of generated to real images; about 1 for real images",
+            Coverage => "share of real images with a generated image nearby",
+            Perceptual =>
                 "perceptual difference between images of one condition (LPIPS); a higher value than for real images isn't better",
             ModeCoverage => "share of a condition's modes that appear in the images",
             ModeHits => "share of images that belong to a mode",

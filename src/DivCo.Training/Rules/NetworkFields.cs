@@ -13,6 +13,9 @@ public static class NetworkFields
     /// <summary>Maximum size of a network's file in bytes: enough for a billion weights.</summary>
     public const long MaxFileBytes = 4L << 30;
 
+    /// <summary>Value with which an evaluation uses the fixed filters instead of an exported network.</summary>
+    public const string Filters = "filters";
+
     private static readonly string[] _paths =
     [
         "model.generator",
@@ -66,15 +69,15 @@ public static class NetworkFields
             );
     }
 
-    /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and isn't a word such as <c>classifier</c>.</summary>
+    /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and not the fixed filters.</summary>
     public static bool IsEvaluationNetwork(string value) =>
         IsUpload(value) || value.EndsWith(".pt2", StringComparison.Ordinal);
 
-    /// <summary>Returns the rule of a field of <c>evaluation</c>, which allows a network or one of some words.</summary>
-    internal static FieldRule EvaluationRule(params string[] words) =>
+    /// <summary>The rule of a field of <c>evaluation</c> that allows a network.</summary>
+    internal static FieldRule EvaluationRule =>
         new FieldRule.Text(
-            $@"^({string.Join('|', words)}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
-            $"{string.Join(", ", words)}, or the path of a .pt2 file"
+            $@"^({Filters}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
+            $"{Filters}, or the path of a .pt2 file"
         );
 
     /// <param name="other">Gets a field and its network, and returns the new value.</param>

@@ -42,7 +42,7 @@ internal enum StreamPurpose : byte
     SyntheticData = 8,
     BalancedDraw = 9,
     EvaluationDraw = 20,
-    ClassifierOrder = 21,
+    FixedFilter = 21,
     Augmentation = 10,
     PosteriorNoise = 30,
     ContentNoise = 40,

@@ -1,19 +1,27 @@
-"""Makes the networks with which evaluations compute the published FID, KID and LPIPS. The weights are yours to download.
+"""Makes networks with which evaluations compare images: those of the published FID, KID and LPIPS, or a classifier of your images.
 
-    python -m divco.features inception WEIGHTS inception.pt2        # for features
-    python -m divco.features lpips WEIGHTS lpips.pt2                # for perceptual
+    python -m divco.features --inception pt_inception-2015-12-05-6726825d.pth --lpips alexnet-owt-7be5be79.pth alex.pth
+    python -m divco.features --classifier photos/train
 
-Needs torch, torchvision and safetensors.
+Writes inception.pt2, lpips.pt2 or classifier.pt2 into the current folder. The weights are yours to download. Needs torch and torchvision.
 """
 import argparse
 import collections
+import hashlib
+import io
+import pathlib
 
 import torch
-import torchvision
-from safetensors.torch import load_file
 from torch import nn
 from torch.export import Dim
 from torch.nn import functional
+
+# The SHA-256 and the source of each file. Files that only look like them give other values: torchvision's InceptionV3, or LPIPS 0.0.
+PUBLISHED = {
+    "InceptionV3": ("6726825d0af5f729cebd5821db510b11b1cfad8faad88a03f1befd49fb9129b2", "https://github.com/mseitzer/pytorch-fid/releases/download/fid_weights/pt_inception-2015-12-05-6726825d.pth"),
+    "AlexNet": ("7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02", "https://download.pytorch.org/models/alexnet-owt-7be5be79.pth"),
+    "LPIPS 0.1": ("df73285e35b22355a2df87cdb6b70b343713b667eddbda73e1977e0c860835c0", "https://github.com/richzhang/PerceptualSimilarity/raw/master/lpips/weights/v0.1/alex.pth"),
+}
 
 
 class InceptionV3(nn.Module):
@@ -27,6 +35,8 @@ class InceptionV3(nn.Module):
 
     def __init__(self, weights):
         super().__init__()
+        import torchvision
+
         network = torchvision.models.inception_v3(aux_logits=False, init_weights=False)
         network.dropout = network.fc = nn.Identity()
         network.load_state_dict({name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))})
@@ -51,18 +61,18 @@ def _pool_with(block, pool):
 class Lpips(nn.Module):
     """Returns a vector for each image. The squared distance between two vectors is LPIPS 0.1 with AlexNet (Zhang et al., CVPR 2018).
 
-    `weights` is `lpips.LPIPS(net="alex").state_dict()`, from the authors' package.
+    `alexnet` is the state_dict of torchvision's AlexNet, and `linear` that of the authors' weights/v0.1/alex.pth.
     """
 
     CONVOLUTIONS = (0, 3, 6, 8, 10)  # positions in torchvision's AlexNet; a ReLU follows each
 
-    def __init__(self, weights):
+    def __init__(self, alexnet, linear):
         super().__init__()
+        import torchvision
+
         self.layers = torchvision.models.alexnet().features[:-1]
-        self.layers.load_state_dict({name.split(".", 2)[2]: value for name, value in weights.items() if name.startswith("net.")})
-        self.channel_weights = nn.ParameterList(weights[f"lin{layer}.model.1.weight"].float() for layer in range(len(self.CONVOLUTIONS)))
-        if any((weight < 0).any() for weight in self.channel_weights):
-            raise ValueError("the weights of the layers lin0 to lin4 must not be negative")
+        self.layers.load_state_dict({name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")})
+        self.channel_weights = nn.ParameterList(linear[f"lin{layer}.model.1.weight"] for layer in range(len(self.CONVOLUTIONS)))
         self.register_buffer("mean", torch.tensor([-0.030, -0.088, -0.188]).view(3, 1, 1))  # of ImageNet, in [-1, 1]
         self.register_buffer("deviation", torch.tensor([0.458, 0.448, 0.450]).view(3, 1, 1))
 
@@ -82,6 +92,62 @@ class Lpips(nn.Module):
         return (unit * (weight / positions).sqrt()).flatten(1)
 
 
+class Classifier(nn.Module):
+    """Returns the 128 features of a small classifier, which it first trains. It scales images to 32 x 32 pixels.
+
+    `images` is uint8, [count, 3, 32, 32], and `labels` has their classes. 1,000 steps take about half a minute on one core.
+    """
+
+    SIZE = (32, 32)
+
+    def __init__(self, images, labels, steps=3000):
+        super().__init__()
+        with torch.random.fork_rng(devices=[]):
+            torch.manual_seed(0)
+            stages = [(nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU()) for a, b in ((3, 16), (16, 32), (32, 64))]
+            self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
+            network = nn.Sequential(self.layers, nn.Linear(128, int(labels.max()) + 1)).to(memory_format=torch.channels_last)
+            optimizer = torch.optim.Adam(network.parameters())
+            schedule = torch.optim.lr_scheduler.OneCycleLR(optimizer, 4e-3, total_steps=steps)
+            right = collections.deque(maxlen=100)
+            for step in range(1, steps + 1):
+                batch = torch.randint(len(images), (64,))
+                logits = network(images[batch] / 127.5 - 1)
+                optimizer.zero_grad()
+                functional.cross_entropy(logits, labels[batch]).backward()
+                optimizer.step()
+                schedule.step()
+                right.append((logits.argmax(1) == labels[batch]).float().mean().item())
+                if step % 500 == 0 or step == steps:
+                    print(f"step {step} of {steps}: {sum(right) / len(right):.0%} of the training images are classified correctly", flush=True)
+        self.to(memory_format=torch.contiguous_format)
+
+    def forward(self, images):
+        return self.layers(functional.interpolate(images, self.SIZE, mode="bilinear", align_corners=False))
+
+
+def read_classes(folder):
+    """Returns the images and labels for `Classifier` from a folder with a subfolder for each class."""
+    import torchvision
+
+    def shrink(image):
+        pixels = torchvision.transforms.functional.pil_to_tensor(image)[None].float()
+        return functional.interpolate(pixels, Classifier.SIZE, mode="bilinear", align_corners=False)[0].round().byte()
+
+    files = torchvision.datasets.ImageFolder(folder, shrink)
+    if len(files.classes) < 2:
+        raise ValueError(f"{folder} has one class, but a classifier needs two or more; give a folder with a subfolder for each class")
+    return torch.stack([files[i][0] for i in range(len(files))]), torch.tensor(files.targets)
+
+
+def read_published(name, file):
+    """Returns the state_dict in a file. Raises ValueError unless it's the file with which published values were computed."""
+    content, (expected, source) = pathlib.Path(file).read_bytes(), PUBLISHED[name]
+    if (found := hashlib.sha256(content).hexdigest()) != expected:
+        raise ValueError(f"{file} isn't the {name} of published values: expected the SHA-256 {expected[:8]}..., found {found[:8]}...; download {source}")
+    return torch.load(io.BytesIO(content), "cpu", weights_only=True)
+
+
 def save(network, file):
     """Writes a network that takes colour images of any size, [rows, 3, height, width] in [-1, 1], to a .pt2 file."""
     free = {axis: Dim.DYNAMIC for axis in (0, 2, 3)}
@@ -89,18 +155,26 @@ def save(network, file):
 
 
 def main():
-    networks = {"inception": InceptionV3, "lpips": Lpips}
-    parser = argparse.ArgumentParser(prog="python -m divco.features", description=__doc__.splitlines()[0])
-    parser.add_argument("network", choices=networks)
-    parser.add_argument("weights", help="the network's state_dict, as a .safetensors file or from torch.save")
-    parser.add_argument("file", help="the .pt2 file to write")
+    parser = argparse.ArgumentParser(prog="python -m divco.features", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--inception", metavar="WEIGHTS", help=f"for features: {PUBLISHED['InceptionV3'][1]}")
+    parser.add_argument("--lpips", nargs=2, metavar=("ALEXNET", "LINEAR"), help=f"for perceptual: {PUBLISHED['AlexNet'][1]} and {PUBLISHED['LPIPS 0.1'][1]}")
+    parser.add_argument("--classifier", metavar="FOLDER", help="for features: a folder with a subfolder of training images for each class")
     given = parser.parse_args()
+    networks = {}
     try:
-        weights = load_file(given.weights) if given.weights.endswith(".safetensors") else torch.load(given.weights, "cpu", weights_only=True)
-        network = networks[given.network](weights)
-    except (OSError, RuntimeError, KeyError, ValueError) as error:
-        parser.error(f"can't read the weights of {given.network} from {given.weights}: {error}")
-    save(network, given.file)
+        if given.inception:
+            networks["inception.pt2"] = InceptionV3(read_published("InceptionV3", given.inception))
+        if given.lpips:
+            networks["lpips.pt2"] = Lpips(*map(read_published, ("AlexNet", "LPIPS 0.1"), given.lpips))
+        if given.classifier:
+            networks["classifier.pt2"] = Classifier(*read_classes(given.classifier))
+    except (OSError, ValueError) as error:
+        parser.error(str(error))
+    if not networks:
+        parser.error("give --inception, --lpips or --classifier")
+    for file, network in networks.items():
+        save(network, file)
+        print(f"wrote {file}")
 
 
 if __name__ == "__main__":

@@ -227,7 +227,7 @@ public sealed class CheckpointUseTests
         );
         await Refused(
             scenario,
-            "--features vgg: must be classifier or FILE.pt2",
+            "--features vgg: must be filters or FILE.pt2",
             2,
             "evaluate",
             folder,

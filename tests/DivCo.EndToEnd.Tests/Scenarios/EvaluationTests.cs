@@ -22,16 +22,15 @@ public sealed class EvaluationTests
         Assert.Empty(Figures(plain));
         Assert.Equal(
             MetricNames
-                .EvaluatedLower.Concat(MetricNames.EvaluatedHigher)
-                .Except([MetricNames.TargetError, MetricNames.NearestError])
+                .Evaluated.Except([MetricNames.TargetError, MetricNames.NearestError])
                 .Order(StringComparer.Ordinal),
             Figures(alone).Keys
         );
         Assert.Equal(Figures(alone), Figures(three));
         Assert.Equal(alone.Status.Trials.Single().Id, alone.Status.Best);
 
-        // Both trials share one classifier, and the real images' features, two kinds of radii and bins.
-        Assert.Equal(5, Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")).Length);
+        // Both trials share the real images' features, two kinds of radii and bins.
+        Assert.Equal(4, Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")).Length);
     }
 
     private static string Evaluated(int workers) =>

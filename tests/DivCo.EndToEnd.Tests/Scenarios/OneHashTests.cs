@@ -42,6 +42,7 @@ public sealed partial class OneHashTests
             [
                 "diversity",
                 "energy_distance",
+                "energy_distance_error",
                 "loss_adv",
                 "loss_contra",
                 "loss_d",

@@ -60,7 +60,7 @@ public sealed class ResultReuseTests
         var plain = Specs.Tiny(steps: 12, workers: 1, every: 4);
         var evaluated =
             Specs.Tiny(steps: 12, workers: 1, every: 8).Replace("report_every: 2", "report_every: 4")
-            + "\n    evaluation: {samples: 100, features: none}";
+            + "\n    evaluation: {samples: 100}";
         await (await scenario.Submit(plain, "--id", "plain")).WaitForSuccess();
         Directory.Delete(Path.Combine(scenario.Results, "plain", "trials", "0", "samples"), recursive: true);
 
@@ -76,7 +76,7 @@ public sealed class ResultReuseTests
         // A stopping rule needs the metrics of step 2, which no trial has saved.
         var judged = evaluated
             .Replace("every: 8", "every: 2")
-            .Replace("features: none", "features: none, images_per_step: 500")
+            .Replace("samples: 100", "samples: 100, images_per_step: 500")
             .Replace("  limits:", "  early_terminate: {type: median}\n  limits:");
         trial = (await (await scenario.Submit(judged, "--id", "judged")).WaitForSuccess()).Status.Trials[0];
         Assert.Equal((true, true), (trial.Reused is null, trial.Remark.Length > 0));

@@ -27,7 +27,7 @@ public sealed class TransferTests
             batch_size: 2
             negatives: 2
             steps: 4
-            evaluation: {samples: 100, features: none}
+            evaluation: {samples: 100}
         """;
 
     /// <summary>Its pack has 1 MiB for each image.</summary>

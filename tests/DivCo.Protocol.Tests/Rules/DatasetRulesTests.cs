@@ -78,7 +78,7 @@ public sealed class DatasetRulesTests
         var spec = Spec(new DatasetSpec { Name = "fills" });
         (spec.Trial.Task, spec.Trial.Evaluation, spec.Metric) = (
             "paired",
-            new EvaluationSpec { Features = "none" },
+            new EvaluationSpec(),
             new Metric { Name = "mode_coverage" }
         );
         Assert.Empty(SweepSpecRules.Check(spec));

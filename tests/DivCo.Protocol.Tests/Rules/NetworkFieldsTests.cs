@@ -24,10 +24,10 @@ public sealed class NetworkFieldsTests
         );
 
     [Theory]
-    [InlineData("a.pt2", "classifier", "features", "")]
-    [InlineData("classifier", "nets/a b.pt2", "perceptual", "")]
-    [InlineData("clasifier", "classifier", "", "features")]
-    [InlineData("none", "a.pt2", "perceptual", "perceptual")]
+    [InlineData("a.pt2", "filters", "features", "")]
+    [InlineData("filters", "nets/a b.pt2", "perceptual", "")]
+    [InlineData("filter", "filters", "", "features")]
+    [InlineData("a.pt2", "none", "features", "perceptual")]
     public void An_evaluation_takes_networks_or_words(string features, string perceptual, string network, string wrong)
     {
         var spec = new SweepSpec

@@ -188,13 +188,6 @@ public sealed class SweepSpecRulesTests
         "l1_best_of_20",
         "task: paired"
     )]
-    [InlineData(
-        """{"metric": {"name": "coverage"}, "trial": {"evaluation": {"features": "none"}}}""",
-        "metric.name",
-        "evaluation.features: none",
-        "features: classifier",
-        "ndb, jsd"
-    )]
     [InlineData("""{"trial": {"evaluation": {"samples": 99}}}""", "trial.evaluation.samples", "at least 100")]
     [InlineData(
         """{"trial": {"evaluation": {"imagesPerStep": 49}}}""",

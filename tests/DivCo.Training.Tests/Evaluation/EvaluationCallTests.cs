@@ -48,13 +48,6 @@ public sealed class EvaluationCallTests
                 .Select(call => call.IsPairs)
                 .Distinct()
         );
-        Assert.Equal(
-            (151, 100),
-            (
-                EvaluationCall.CountImages(EvaluationCall.CreateAll(_plan, _all)),
-                EvaluationCall.CountImages(EvaluationCall.CreateAll(_plan, new EvaluationShape { HasErrors = true }))
-            )
-        );
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -12,13 +13,7 @@ namespace DivCo.Training.Tests.Evaluation;
 
 public sealed class EvaluatorTests : IDisposable
 {
-    private static readonly EvaluationSettings _settings = new()
-    {
-        Samples = 400,
-        Bins = 32,
-        Seed = 3,
-        ClassifierSamples = 1280,
-    };
+    private static readonly EvaluationSettings _settings = new() { Samples = 400, Seed = 3 };
 
     private readonly TemporaryFolder _folder = new();
     private readonly HashSet<string> _activities = [];
@@ -35,18 +30,14 @@ public sealed class EvaluatorTests : IDisposable
         var result = evaluator.Evaluate(model);
         Assert.Equal(400, result.Images);
         Assert.Equal(
-            EvaluationMetrics
-                .All.Except([EvaluationMetrics.TargetError, EvaluationMetrics.NearestError])
+            MetricNames
+                .Evaluated.Except([MetricNames.TargetError, MetricNames.NearestError])
                 .Order(StringComparer.Ordinal),
             result.Metrics.Keys
         );
         Assert.All(result.Metrics, figure => Assert.True(double.IsFinite(figure.Value), figure.Key));
         Assert.All(result.Sets, set => Assert.NotEqual("", set.Net));
-        Assert.Mentions(
-            result.Sets.Single(set => set.Metrics.ContainsKey(EvaluationMetrics.Frechet)).Net,
-            "classifier",
-            "modes"
-        );
+        Assert.Equal("fixed filters", result.Sets.Single(set => set.Metrics.ContainsKey(MetricNames.Frechet)).Net);
 
         // The second evaluator finds everything about the real images in the cache.
         Assert.NotEmpty(_activities);
@@ -60,7 +51,7 @@ public sealed class EvaluatorTests : IDisposable
     public void A_damaged_cache_is_computed_again_with_the_same_bits_on_any_number_of_threads()
     {
         var encoder = ExportedNetworks.PathOf("encoder.pt2");
-        var settings = _settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder, Bins = 4 };
+        var settings = _settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder, MostBins = 4 };
         Evaluator(settings).Dispose();
         var files = Directory.GetFiles(_folder).ToDictionary(file => file, File.ReadAllBytes);
         Assert.Equal(4, files.Count); // features, two kinds of radii, and bins
@@ -81,14 +72,16 @@ public sealed class EvaluatorTests : IDisposable
         Assert.Equal(12, Directory.GetFiles(_folder).Length);
     }
 
-    [Theory]
-    [InlineData(0.28, 4, "28 %", "25 %")]
-    [InlineData(0.62, 2, "62 %", "50 %")]
-    public void A_classifier_near_chance_gives_a_warning(double accuracy, int classes, params string[] values) =>
-        Assert.Mentions(EvaluationNets.WarningFor(accuracy, classes), values);
-
+    /// <summary>With a bin for each of 100 images, NDB would find almost no different bin for the worst generator.</summary>
     [Fact]
-    public void A_good_classifier_gives_no_warning() => Assert.Null(EvaluationNets.WarningFor(0.9, 10));
+    public void With_few_samples_most_bins_still_differ_for_an_untrained_generator()
+    {
+        using var evaluator = Evaluator(_settings with { Samples = 100, Metrics = [MetricNames.DifferentBins] });
+        using var model = Model(TestTrials.Config());
+        Assert.Equal([2, 2, 5, 100], ((int[])[2, 39, 100, 50_000]).Select(_settings.CountBins));
+        Assert.InRange(evaluator.Evaluate(model).Metrics[MetricNames.DifferentBins], 4, 5);
+        Assert.InRange(evaluator.EvaluateReal(model).Metrics[MetricNames.DifferentBins], 0, 1);
+    }
 
     [Fact]
     public void The_result_as_json_says_null_where_there_is_no_number()
@@ -105,7 +98,7 @@ public sealed class EvaluatorTests : IDisposable
             ]
         );
         Assert.Equal(
-            """{"step":7,"images":100,"figures":{"jsd":0.5,"kernel_distance_error":null},"sets":[{"net":"net","against":"images","figures":{"jsd":0.5,"kernel_distance_error":null}}]}""",
+            """{"step":7,"images":100,"figures":{"jsd":0.5,"kernel_distance_error":null},"sets":[{"net":"net","against":"images","direction":null,"figures":{"jsd":0.5,"kernel_distance_error":null}}]}""",
             string.Concat(result.ToJson().Where(c => !char.IsWhiteSpace(c)))
         );
     }
@@ -119,31 +112,26 @@ public sealed class EvaluatorTests : IDisposable
             {
                 Metrics =
                 [
-                    EvaluationMetrics.Modes,
-                    EvaluationMetrics.ModeHits,
-                    EvaluationMetrics.Coverage,
-                    EvaluationMetrics.DifferentBins,
+                    MetricNames.ModeCoverage,
+                    MetricNames.ModeHits,
+                    MetricNames.Coverage,
+                    MetricNames.DifferentBins,
                 ],
             }
         );
         using var model = Model(TestTrials.Config());
         var figures = evaluator.Evaluate(model).Metrics;
         Assert.Equal(
-            [
-                EvaluationMetrics.Coverage,
-                EvaluationMetrics.Modes,
-                EvaluationMetrics.ModeHits,
-                EvaluationMetrics.DifferentBins,
-            ],
+            [MetricNames.Coverage, MetricNames.ModeCoverage, MetricNames.ModeHits, MetricNames.DifferentBins],
             figures.Keys
         );
-        Assert.Equal(0, figures[EvaluationMetrics.Modes]);
-        Assert.InRange(figures[EvaluationMetrics.Coverage], 0, 0.2);
-        Assert.InRange(figures[EvaluationMetrics.DifferentBins], 20, 32);
+        Assert.Equal(0, figures[MetricNames.ModeCoverage]);
+        Assert.InRange(figures[MetricNames.Coverage], 0, 0.2);
+        Assert.InRange(figures[MetricNames.DifferentBins], 15, 20);
     }
 
     [Fact]
-    public void Exported_networks_replace_the_classifier()
+    public void Exported_networks_replace_the_filters()
     {
         var encoder = ExportedNetworks.PathOf("encoder.pt2");
         using var evaluator = Evaluator(_settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder });
@@ -151,12 +139,11 @@ public sealed class EvaluatorTests : IDisposable
         var generated = evaluator.Evaluate(model);
         var real = evaluator.EvaluateReal(model).Metrics;
 
-        Assert.DoesNotContain(_activities, activity => activity.Contains("classifier", StringComparison.Ordinal));
-        Assert.True(real[EvaluationMetrics.Frechet] < generated.Metrics[EvaluationMetrics.Frechet] / 10);
-        Assert.True(real[EvaluationMetrics.Perceptual] > generated.Metrics[EvaluationMetrics.Perceptual] * 10);
+        Assert.True(real[MetricNames.Frechet] < generated.Metrics[MetricNames.Frechet] / 10);
+        Assert.True(real[MetricNames.Perceptual] > generated.Metrics[MetricNames.Perceptual] * 10);
         Assert.Contains(
             Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(encoder)))[..12],
-            generated.Sets.Single(set => set.Metrics.ContainsKey(EvaluationMetrics.Frechet)).Net,
+            generated.Sets.Single(set => set.Metrics.ContainsKey(MetricNames.Frechet)).Net,
             StringComparison.Ordinal
         );
     }
@@ -165,14 +152,13 @@ public sealed class EvaluatorTests : IDisposable
     public void What_cannot_be_evaluated_is_refused_with_the_reason()
     {
         Assert.Contains("samples is 99", Refusal(_settings with { Samples = 99 }), StringComparison.Ordinal);
-        Assert.Contains("bins is 401", Refusal(_settings with { Bins = 401 }), StringComparison.Ordinal);
         Assert.Contains(
             "\"fid\"; allowed: frechet_distance",
             Refusal(_settings with { Metrics = ["fid"] }),
             StringComparison.Ordinal
         );
 
-        using var evaluator = Evaluator(_settings with { Metrics = [EvaluationMetrics.DifferentBins] });
+        using var evaluator = Evaluator(_settings with { Metrics = [MetricNames.DifferentBins] });
         using var model = Model(TestTrials.Config(), _training);
         var foreign = Assert.Throws<EvaluationException>(() => evaluator.Evaluate(model));
         Assert.Mentions(foreign.Message, "test split");

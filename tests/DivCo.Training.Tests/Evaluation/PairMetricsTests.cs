@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
@@ -15,10 +16,10 @@ public sealed class PairMetricsTests : IDisposable
 {
     private static readonly string[] _metrics =
     [
-        EvaluationMetrics.TargetError,
-        EvaluationMetrics.NearestError,
-        EvaluationMetrics.Modes,
-        EvaluationMetrics.ModeHits,
+        MetricNames.TargetError,
+        MetricNames.NearestError,
+        MetricNames.ModeCoverage,
+        MetricNames.ModeHits,
     ];
 
     private static readonly Fills _test = Fills.Create(32, 1, Split.Test);
@@ -35,7 +36,7 @@ public sealed class PairMetricsTests : IDisposable
     public void Dispose() => _nets.Dispose();
 
     [Fact]
-    public void Errors_are_those_of_images_made_one_by_one_and_no_net_is_trained()
+    public void Errors_are_those_of_images_made_one_by_one_and_nothing_is_cached()
     {
         using var folder = new TrainingFolder { Data = _training };
         folder.Run(_config, 1);
@@ -71,15 +72,15 @@ public sealed class PairMetricsTests : IDisposable
             .ToArray();
         Assert.Equal(
             errors.Average(ofCondition => ofCondition.Average()),
-            result.Metrics[EvaluationMetrics.TargetError],
+            result.Metrics[MetricNames.TargetError],
             1e-9
         );
         Assert.Equal(
             errors.Average(ofCondition => ofCondition.Take(20).Min()),
-            result.Metrics[EvaluationMetrics.NearestError],
+            result.Metrics[MetricNames.NearestError],
             1e-9
         );
-        Assert.Equal(0, result.Metrics[EvaluationMetrics.ModeHits]); // two training steps are too few to learn anything
+        Assert.Equal(0, result.Metrics[MetricNames.ModeHits]); // two training steps are too few to learn anything
     }
 
     [Fact]

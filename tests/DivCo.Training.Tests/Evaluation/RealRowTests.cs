@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
@@ -70,19 +71,13 @@ public sealed class RealRowTests : IDisposable
     public void Real_images_show_all_modes_and_lie_near_other_real_images()
     {
         var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
-        var settings = new EvaluationSettings
-        {
-            Samples = 400,
-            Bins = 32,
-            Seed = 3,
-            ClassifierSamples = 1280,
-        };
+        var settings = new EvaluationSettings { Samples = 400, Seed = 3 };
         var result = Judge(settings, TestTrials.Config(), training, test);
         Assert.Null(result.Step);
-        Assert.Equal((1, 1), (result.Metrics[EvaluationMetrics.Modes], result.Metrics[EvaluationMetrics.ModeHits]));
-        Assert.InRange(result.Metrics[EvaluationMetrics.Coverage], 0.8, 1);
-        Assert.InRange(result.Metrics[EvaluationMetrics.Precision], 0.6, 1);
-        Assert.InRange(result.Metrics[EvaluationMetrics.DifferentBins], 0, 6);
+        Assert.Equal((1, 1), (result.Metrics[MetricNames.ModeCoverage], result.Metrics[MetricNames.ModeHits]));
+        Assert.InRange(result.Metrics[MetricNames.Coverage], 0.8, 1);
+        Assert.InRange(result.Metrics[MetricNames.Precision], 0.6, 1);
+        Assert.InRange(result.Metrics[MetricNames.DifferentBins], 0, 6);
     }
 
     /// <summary>
@@ -97,20 +92,20 @@ public sealed class RealRowTests : IDisposable
             Samples = 10_000,
             Metrics =
             [
-                .. EvaluationMetrics.PixelMetrics.Except([
-                    EvaluationMetrics.DifferentBins,
-                    EvaluationMetrics.Divergence,
-                ]),
+                MetricNames.ModeCoverage,
+                MetricNames.ModeHits,
+                MetricNames.TargetError,
+                MetricNames.NearestError,
             ],
         };
         var figures = Judge(settings, PairedTrials.Config(), training, test).Metrics;
-        Assert.Equal((1, 1), (figures[EvaluationMetrics.Modes], figures[EvaluationMetrics.ModeHits]));
-        Assert.InRange(figures[EvaluationMetrics.NearestError], 0, 0.002);
+        Assert.Equal((1, 1), (figures[MetricNames.ModeCoverage], figures[MetricNames.ModeHits]));
+        Assert.InRange(figures[MetricNames.NearestError], 0, 0.002);
         double[] greys = [.. new[] { 80, 138, 197, 255 }.Select(level => (level / 127.5) - 1)];
         var expected = RealImages
             .Choose(test.Count, 100, 0)
             .Average(pair => test.Share(pair) * greys.Average(grey => Math.Abs(grey - greys[test.Grey(pair)])));
-        Assert.Equal(expected, figures[EvaluationMetrics.TargetError], 0.01);
+        Assert.Equal(expected, figures[MetricNames.TargetError], 0.01);
     }
 
     [Fact]
@@ -119,11 +114,17 @@ public sealed class RealRowTests : IDisposable
         var settings = new EvaluationSettings
         {
             Samples = 100,
-            Bins = 5,
-            Metrics = EvaluationMetrics.PixelMetrics,
+            Metrics =
+            [
+                MetricNames.Divergence,
+                MetricNames.DifferentBins,
+                MetricNames.Perceptual,
+                MetricNames.TargetError,
+                MetricNames.NearestError,
+            ],
         };
         Assert.Equal(
-            [EvaluationMetrics.Divergence, EvaluationMetrics.DifferentBins],
+            [MetricNames.Divergence, MetricNames.DifferentBins],
             Judge(settings, PairedTrials.Config(), PairedTrials.Waves, PairedTrials.Waves).Metrics.Keys
         );
     }

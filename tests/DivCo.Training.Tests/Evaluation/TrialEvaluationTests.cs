@@ -19,23 +19,7 @@ public sealed class TrialEvaluationTests
             (evaluation.Every, evaluation.ImagesPerStep, evaluation.Settings.Samples, evaluation.CacheFolder)
         );
         Assert.Same(test, evaluation.Test);
-        Assert.Equal(EvaluationMetrics.All, evaluation.Settings.Metrics);
-    }
-
-    [Fact]
-    public void Without_a_feature_network_only_pixel_figures_are_computed()
-    {
-        var trial = Complete(new EvaluationSpec { Features = "none" });
-        Assert.Equal(
-            EvaluationMetrics.PixelMetrics,
-            TrialEvaluation
-                .Parse(trial, () => Modes.Create(32, 1, Split.Test), "/data/feature-nets", path => path)!
-                .Settings.Metrics
-        );
-        Assert.Equal(
-            EvaluationMetrics.PixelMetrics.Order(StringComparer.Ordinal),
-            MetricNames.EvaluatedWithoutNet.Order(StringComparer.Ordinal)
-        );
+        Assert.Equal(MetricNames.Evaluated, evaluation.Settings.Metrics);
     }
 
     [Fact]
@@ -47,13 +31,6 @@ public sealed class TrialEvaluationTests
                 "/data/feature-nets",
                 path => path
             )
-        );
-
-    [Fact]
-    public void The_figures_have_one_name_in_the_spec_and_in_the_checkpoint() =>
-        Assert.Equal(
-            EvaluationMetrics.All.Order(StringComparer.Ordinal),
-            KnownMetrics.All.Where(MetricNames.IsEvaluated).Order(StringComparer.Ordinal)
         );
 
     private static TrialSpec Complete(EvaluationSpec? evaluation) =>

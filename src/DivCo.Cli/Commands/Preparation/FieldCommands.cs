@@ -27,10 +27,6 @@ internal static class FieldCommands
             else
             {
                 terminal.Out.WriteLine($"{asked}, a metric of trials: {meaning}");
-                if (MetricNames.Caveat(asked!) is { } caveat)
-                {
-                    terminal.Out.WriteLine(caveat);
-                }
             }
 
             return Task.FromResult(ExitCode.Ok);

@@ -91,9 +91,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
         {
             var test = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels).Report;
             var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
-            var leftOut = EvaluationMetrics.FeatureMetrics.Where(metric =>
-                images < EvaluationMetrics.MinTestImages(metric)
-            );
+            var leftOut = MetricNames.Evaluated.Where(metric => images < EvaluationSettings.MinTestImages(metric));
             List<string> warnings = [];
             if (leftOut.Any())
             {

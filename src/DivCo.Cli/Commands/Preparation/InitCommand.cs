@@ -10,6 +10,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -179,10 +180,7 @@ internal static class FirstSweep
         var dataset = string.Concat(from line in choices.Dataset select $"\n      {line.Field, -30} # {line.Comment}");
         var model = string.Join(", ", [.. choices.Model, $"width: {size.Width}"]);
         var newer = task == Tasks.Unpaired ? "" : "   # for newer networks, see divco.models in docs/networks.md";
-        var evaluation =
-            heldBack > 0
-                ? $"\n    # evaluation: {{}}                 # compares checkpoints with {CountText.Format(heldBack, "test image")}"
-                : "";
+        var evaluation = heldBack > 0 ? DescribeEvaluation(size, heldBack) : "";
         return $$"""
             # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
             apiVersion: divco/v1
@@ -208,6 +206,13 @@ internal static class FirstSweep
                 checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
 
             """;
+    }
+
+    /// <summary>Returns the line that evaluates the last checkpoint, with about one image for every ten conditions of the training.</summary>
+    private static string DescribeEvaluation(TrainingSize size, int heldBack)
+    {
+        var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationSettings.MinSamples, 1000);
+        return $"\n    evaluation: {{every: {size.Steps}, samples: {samples}}}   # compares generated images with {CountText.Format(heldBack, "test image")}";
     }
 
     /// <summary>Returns the lines for a table of labels, each with its comment.</summary>

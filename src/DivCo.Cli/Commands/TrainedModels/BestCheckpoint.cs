@@ -1,5 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Commands;
@@ -7,13 +8,14 @@ namespace DivCo.Cli.Commands;
 /// <summary>The best of the checkpoints that a trial has kept, by the metric of its sweep.</summary>
 internal static class BestCheckpoint
 {
-    /// <summary>Tells the user about a checkpoint that is better than the last one, if there is one.</summary>
+    /// <summary>Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.</summary>
     public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
     {
         if (
             CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
             && kept[^1].Metrics.TryGetValue(metric!.Name, out var last)
+            && !AreTied(best, kept[^1], metric)
         )
         {
             write(
@@ -22,4 +24,44 @@ internal static class BestCheckpoint
             );
         }
     }
+
+    /// <summary>Tells the user if the best trial or the best checkpoint that an address chose is only one of several equally good ones.</summary>
+    public static void MentionTies(
+        CheckpointAddress address,
+        Sweep sweep,
+        IReadOnlyList<Checkpoint> kept,
+        Checkpoint chosen,
+        Action<string> write
+    )
+    {
+        var metric = sweep.Spec.Metric;
+        if (address.Trial is null)
+        {
+            Write("trial", sweep.Status.Tied);
+        }
+
+        if (address.Step == "best")
+        {
+            Write(
+                "step",
+                [
+                    .. kept.Where(other => other.Name != chosen.Name && AreTied(chosen, other, metric))
+                        .Select(other => other.Step),
+                ]
+            );
+        }
+
+        void Write(string what, IReadOnlyList<int> others)
+        {
+            if (others.Count > 0)
+            {
+                write(
+                    $"it was a tie: the {metric.Name} of {what} {Violation.Shorten(string.Join(", ", others))} differs only by noise"
+                );
+            }
+        }
+    }
+
+    private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
+        Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
 }

@@ -1,20 +1,22 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// <c>divco evaluate</c>: computes metrics that compare a checkpoint's images with the real images held back for testing.
-/// </summary>
+/// <summary><c>divco evaluate</c>: computes metrics that compare the images of a checkpoint or a folder with real images.</summary>
 internal static class EvaluateCommand
 {
-    private const string Classifier = "classifier";
+    private const string Test = "test",
+        Train = "train";
 
     public static readonly Option<int> Samples = Arguments.Count(
         "--samples",
@@ -25,13 +27,12 @@ internal static class EvaluateCommand
     );
     public static readonly Option<string?> Features = new("--features")
     {
-        Description =
-            "classifier (default), trained once on this machine with the dataset; or FILE.pt2, an exported network such as InceptionV3",
+        Description = "filters (default), which need no training; or FILE.pt2, an exported network such as InceptionV3",
         HelpName = "net",
     };
     public static readonly Option<string?> Perceptual = new("--perceptual")
     {
-        Description = "classifier (default), or FILE.pt2, an exported network such as LPIPS",
+        Description = "filters (default), or FILE.pt2, an exported network such as LPIPS",
         HelpName = "net",
     };
     public static readonly Option<string[]> Metrics = new("--metrics")
@@ -43,6 +44,12 @@ internal static class EvaluateCommand
     public static readonly Option<ulong?> Seed = Arguments.Seed(
         "Random seed; metrics are only comparable with the same one (default: 0)"
     );
+    public static readonly Option<string?> Against = new("--against")
+    {
+        Description =
+            "Real images to compare with: test (default) or train; or a folder, to compare it with a folder of images given instead of the checkpoint",
+        HelpName = "images",
+    };
     public static readonly Option<bool> Real = new("--real")
     {
         Description = "Evaluate real images of the dataset instead of generated ones, as a baseline",
@@ -50,15 +57,29 @@ internal static class EvaluateCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        var (against, isReal) = (arguments.GetValue(Against) ?? Test, arguments.GetValue(Real));
+        if (isReal && against != Test)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--real compares training images with test images, so it can't have --against {against}; remove one of the two"
+            );
+        }
+
         var settings = new EvaluationSettings
         {
             Samples = arguments.GetValue(Samples),
-            Metrics = arguments.GetValue(Metrics) is { Length: > 0 } some ? some : EvaluationMetrics.All,
+            Metrics = arguments.GetValue(Metrics) is { Length: > 0 } some ? some : MetricNames.Evaluated,
             FeatureNetwork = await TestNetworkAsync(Features, arguments, cancel),
             PerceptualNetwork = await TestNetworkAsync(Perceptual, arguments, cancel),
+            Against = against == Train ? Split.Train : Split.Test,
             Seed = arguments.GetValue(Seed) ?? 0,
         };
-        var isReal = arguments.GetValue(Real);
+        if (against is not (Test or Train))
+        {
+            return await CompareAsync(settings, against, arguments, terminal, cancel);
+        }
+
         return await Inference.RunAsync(
             arguments,
             terminal,
@@ -76,11 +97,12 @@ internal static class EvaluateCommand
             $"a batch of {CountText.Format(rows, "image")}"
         );
         terminal.WriteRemark("reading the images of the data set");
-        var (training, test) = (checkpoint.OpenDataset(Split.Train), checkpoint.OpenDataset(Split.Test));
+        var training = checkpoint.OpenDataset(Split.Train);
+        var test = OpenConditions();
         using var evaluator = new Evaluator(settings, training, test, CacheFolder.Features, inference.Device, runner);
-        if (evaluator.Warning is { } warning)
+        foreach (var (metric, reason) in evaluator.LeftOut)
         {
-            terminal.WriteRemark($"warning: {warning}");
+            terminal.WriteRemark($"warning: {metric} is left out: it {reason}");
         }
 
         using var model = checkpoint.CreateModel(test, inference.Device);
@@ -93,24 +115,76 @@ internal static class EvaluateCommand
         }
 
         var result = isReal ? evaluator.EvaluateReal(model) : evaluator.Evaluate(model);
-        terminal.WriteResult(JsonNode.Parse(result.ToJson())!, FormatResult(result));
+        var subject = isReal ? "real images" : $"step {result.Step}";
+        Write(result, subject, settings.Against == Split.Train ? Train : Test, terminal);
+
+        Dataset OpenConditions()
+        {
+            try
+            {
+                return checkpoint.OpenDataset(Split.Test);
+            }
+            catch (DatasetException e) when (e.IsWithoutTestImages && settings.Against == Split.Train)
+            {
+                terminal.WriteRemark("there are no test images, so the conditions are those of the training images");
+                return training;
+            }
+        }
     }
 
-    /// <summary>Tests the network that an option names, and returns its path. Null for the classifier, which needs no file.</summary>
+    /// <summary>Compares the folder that is given instead of a checkpoint with another one.</summary>
+    private static async Task<ExitCode> CompareAsync(
+        EvaluationSettings settings,
+        string against,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var folder = arguments.GetValue(Arguments.Checkpoint)!;
+        if (Array.Find([against, folder], path => !Directory.Exists(path)) is { } missing)
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"--against {against}: there is no folder {missing}; compare a checkpoint with {Test} or {Train}, or a folder of images with another one"
+            );
+        }
+
+        var (device, runner) = await Inference.OpenDeviceAsync(arguments, terminal, cancel);
+        return await Computation.RunAsync(Compare, cancel);
+
+        ExitCode Compare()
+        {
+            var images = new LooseImages(Path.GetFullPath(folder));
+            var real = new LooseImages(Path.GetFullPath(against), images.ImageSize);
+
+            // A thread has a batch of images, and up to three copies of it.
+            var batch = 4L * Evaluator.Rows * images.ImageLength * sizeof(float);
+            runner = runner with { Threads = (int)Math.Clamp(HostMemory.Bytes / 2 / batch, 1, runner.Threads) };
+            var result = Evaluator.Compare(settings, images, real, CacheFolder.Features, device, runner);
+            Write(result, $"{folder} at {images.ImageSize}", against, terminal);
+            return ExitCode.Ok;
+        }
+    }
+
+    /// <summary>Tests the network that an option names, and returns its path. Null for the fixed filters, which need no file.</summary>
     private static async Task<string?> TestNetworkAsync(
         Option<string?> option,
         ParseResult arguments,
         CancellationToken cancel
     )
     {
-        if (arguments.GetValue(option) is not ({ } file and not Classifier))
+        if (arguments.GetValue(option) is not ({ } file and not NetworkFields.Filters))
         {
             return null;
         }
 
         if (!file.EndsWith(".pt2", StringComparison.Ordinal))
         {
-            throw new CommandException(ExitCode.Usage, $"{option.Name} {file}: must be {Classifier} or FILE.pt2");
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{option.Name} {file}: must be {NetworkFields.Filters} or FILE.pt2"
+            );
         }
 
         var path = Path.GetFullPath(file);
@@ -122,19 +196,17 @@ internal static class EvaluateCommand
             : path;
     }
 
-    private static string FormatResult(EvaluationResult result) =>
-        string.Join(
-            '\n',
-            (string[])
-                [
-                    $"{(result.Step is { } step ? $"step {step}" : "real images")}, {CountText.Format(result.Images, "image")}",
-                    .. result.Sets.SelectMany(set =>
-                        (string[])
-                            [
-                                $"{set.Net}, against {set.Against}",
-                                .. set.Metrics.Select(figure => $"  {figure.Key, -24} {figure.Value:0.#####}"),
-                            ]
-                    ),
-                ]
-        );
+    private static void Write(EvaluationResult result, string subject, string against, Terminal terminal)
+    {
+        List<string> lines = [$"{subject}, {CountText.Format(result.Images, "image")}, against {against}"];
+        foreach (var set in result.Sets)
+        {
+            lines.Add($"{(set.Direction is null ? "" : $"{set.Direction}: ")}{set.Net}, against {set.Against}");
+            lines.AddRange(set.Metrics.Select(figure => $"  {figure.Key, -24} {figure.Value:0.#####}"));
+        }
+
+        var json = JsonNode.Parse(result.ToJson())!;
+        json["against"] = against;
+        terminal.WriteResult(json, string.Join('\n', lines));
+    }
 }

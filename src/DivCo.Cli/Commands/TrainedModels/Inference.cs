@@ -30,19 +30,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         CancellationToken cancel
     )
     {
-        var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
-        if (choice.Gpus.Count > 1)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--devices {choice}: this command uses one GPU; name one, such as cuda:{choice.Gpus[0]}"
-            );
-        }
-
-        var device = await LocalMachine.OpenDeviceAsync(choice, terminal, cancel);
-        var cores = choice.IsDefinite && !choice.NeedsGpus ? choice.Threads : Environment.ProcessorCount;
-        var threads = device == ComputeDevice.Cpu ? cores : Math.Min(cores, GpuThreads);
-        var runner = new BatchRunner(threads, cancel) { Progress = CreateProgress(terminal) };
+        var (device, runner) = await OpenDeviceAsync(arguments, terminal, cancel);
         try
         {
             return await OfflineCheckpoint.UseAsync(arguments, terminal, TestAndUse, cancel);
@@ -75,6 +63,28 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
 
             use(new Inference(checkpoint.LocateImages(arguments.GetValue(Arguments.Dataset)), device, runner));
         }
+    }
+
+    /// <summary>Opens the device that a command names, and returns it with a runner that has the right number of threads.</summary>
+    public static async Task<(ComputeDevice Device, BatchRunner Runner)> OpenDeviceAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
+        if (choice.Gpus.Count > 1)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--devices {choice}: this command uses one GPU; name one, such as cuda:{choice.Gpus[0]}"
+            );
+        }
+
+        var device = await LocalMachine.OpenDeviceAsync(choice, terminal, cancel);
+        var cores = choice.IsDefinite && !choice.NeedsGpus ? choice.Threads : Environment.ProcessorCount;
+        var threads = device == ComputeDevice.Cpu ? cores : Math.Min(cores, GpuThreads);
+        return (device, new BatchRunner(threads, cancel) { Progress = CreateProgress(terminal) });
     }
 
     /// <summary>Returns a runner with as many threads as fit into half of the device's memory.</summary>

@@ -250,6 +250,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         ).Checkpoints;
         var chosen = address.Choose(trial, all, sweep.Spec.Metric);
         terminal.WriteRemark($"using step {chosen.Step} of {trial}");
+        BestCheckpoint.MentionTies(address, sweep, all, chosen, terminal.WriteRemark);
         if (address.Step is null)
         {
             BestCheckpoint.Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);

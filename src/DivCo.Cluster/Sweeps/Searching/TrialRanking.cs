@@ -46,6 +46,48 @@ internal sealed class TrialRanking
     }
 
     /// <summary>
+    /// Returns the indices of the other trials that are within noise of the best one in all metrics, by rank. If settings were trained again with
+    /// other seeds, their means are compared, and the first repeat stands for its settings. Deleted trials are left out.
+    /// </summary>
+    public static IReadOnlyList<int> FindTied(CoordinatorState state, TrialRecord best)
+    {
+        var standings = ComputeStandings(state, Confirmation.RankSettings(state));
+        var (lead, metrics) = (standings[best.Index], TrialScores.MetricsOf(state.Spec!));
+        var isConfirmed = lead.Place != Standing.Unconfirmed;
+        var rivals = standings
+            .Values.Where(other => other.Step == lead.Step && (other.Place != Standing.Unconfirmed) == isConfirmed)
+            .ToLookup(KeyOf, other => state.Trials[other.Index]);
+        var leading = Summarize(rivals[KeyOf(lead)]);
+        return
+        [
+            .. from rival in rivals
+            where
+                rival.Key != KeyOf(lead)
+                && Summarize(rival).Zip(leading).All(pair => pair.First.IsTiedWith(pair.Second))
+            from trial in rival.Where(trial => !trial.IsDeleted).Take(1)
+            orderby standings[trial.Index]
+            select trial.Index,
+        ];
+
+        int KeyOf(Standing standing) => isConfirmed ? standing.Place : standing.Index;
+
+        Estimate[] Summarize(IEnumerable<TrialRecord> trials) =>
+            [
+                .. metrics.Select(
+                    (metric, k) =>
+                        trials.Select(trial => ValuesOf(state, trial)!.Values[k]).ToList() switch
+                        {
+                            [var only] => Estimate.Read(trials.First().Report.Metrics, metric.Name) with
+                            {
+                                Value = only,
+                            },
+                            var repeats => Estimate.Average(repeats),
+                        }
+                ),
+            ];
+    }
+
+    /// <summary>
     /// Finds the Pareto front of several metrics: the trials that no other trial dominates, each with the reason why it's on the front.
     /// </summary>
     public static IEnumerable<(TrialRecord Trial, string Reason)> FindFront(CoordinatorState state)

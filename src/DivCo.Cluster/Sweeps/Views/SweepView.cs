@@ -55,6 +55,7 @@ internal static class SweepView
         if (best is not null)
         {
             status.BestValue = CheckpointLedger.GetMetricValue(best, state.Spec!)!.Value;
+            status.Tied.AddRange(TrialRanking.FindTied(state, best));
         }
 
         foreach (var (trial, reason) in state.Spec!.Metrics.Count > 0 ? TrialRanking.FindFront(state) : [])

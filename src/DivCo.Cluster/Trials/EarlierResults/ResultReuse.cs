@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
@@ -309,7 +308,7 @@ internal static class ResultReuse
                 ? line
                 : line with
                 {
-                    Metrics = line.Metrics.Where(metric => !EvaluationMetrics.All.Contains(metric.Key)).ToDictionary(),
+                    Metrics = line.Metrics.Where(metric => !MetricNames.IsEvaluated(metric.Key)).ToDictionary(),
                 };
 
         private bool HoldsEvaluation(int step) => Evaluation && IsEvaluated(Trial, step);

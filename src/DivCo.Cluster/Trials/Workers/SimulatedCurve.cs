@@ -63,6 +63,11 @@ internal sealed class SimulatedCurve
             figures[name] = loss;
         }
 
+        foreach (var name in figures.Keys.Where(MetricNames.IsError).ToList())
+        {
+            figures[name] = Noise;
+        }
+
         figures[MetricNames.SampleVariance] = Diversity;
         return figures;
     }

@@ -11,7 +11,7 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// A network exported from PyTorch that turns each image into a vector, such as InceptionV3 or LPIPS. If it takes colour images, it gets grey ones
 /// with three equal channels.
 /// </summary>
-internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
+internal sealed class ExportedFeatures : IFeatureNet
 {
     /// <summary>The most features for comparing distributions. The Frechet distance decomposes square matrices of this size.</summary>
     public const int MostFeatures = 4096;
@@ -64,8 +64,6 @@ internal sealed class ExportedFeatures : IFeatureNet, IPerceptualNet
         var output = _network.Call(_parameters!.Constants, new CallBuffers(_buffers, Result: null), input)[0];
         return output.reshape(output.shape[0], -1).to(float32).contiguous().MoveToOuterDisposeScope();
     }
-
-    public Tensor Embed(Tensor images) => Features(images);
 
     public void Dispose()
     {

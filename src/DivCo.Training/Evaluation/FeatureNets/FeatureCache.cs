@@ -8,7 +8,7 @@ using DivCo.Training.Data;
 namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
-/// Cache of what evaluations compute from real images: classifiers, features and bins. Several processes can share it. Each entry is one file with a
+/// Cache of what evaluations compute from real images: features, neighbours and bins. Several processes can share it. Each entry is one file with a
 /// hash of its key and its values, followed by the values. If an entry is damaged or couldn't be written, it's computed again.
 /// </summary>
 /// <param name="folder">Folder of the cache, created when needed.</param>
@@ -46,7 +46,7 @@ internal sealed class FeatureCache(string folder)
     }
 
     /// <returns>Null if there is no intact entry of this length.</returns>
-    public T[]? Read<T>(string key, int length)
+    private T[]? Read<T>(string key, int length)
         where T : unmanaged
     {
         try
@@ -65,7 +65,7 @@ internal sealed class FeatureCache(string folder)
     }
 
     /// <summary>Writes an entry completely or not at all.</summary>
-    public void Write(string key, ReadOnlySpan<byte> values)
+    private void Write(string key, ReadOnlySpan<byte> values)
     {
         var unfinished = $"{PathOf(key)}.{Guid.NewGuid():N}";
         try
@@ -80,8 +80,6 @@ internal sealed class FeatureCache(string folder)
             Delete(unfinished);
         }
     }
-
-    public void Remove(string key) => Delete(PathOf(key));
 
     private static byte[] Hash(string key, ReadOnlySpan<byte> values) =>
         HMACSHA256.HashData(Encoding.UTF8.GetBytes(key), values);

@@ -1,158 +1,129 @@
+using System.Numerics.Tensors;
 using DivCo.Protocol;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Export;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.Metrics;
 
 /// <summary>
-/// Distance between the samples of a checkpoint and training images, pixel by pixel (energy distance; Székely and Rizzo, 2013). It needs no test
-/// images and no network, and takes milliseconds. If the distance is around 0, samples are as close to real images as real images are to each other.
-/// If it's above 1, the samples are broken. Samples that are too similar to each other also increase the distance.
+/// Distance between the samples of a checkpoint and training images, by the features of the <see cref="FixedFilters"/> (energy distance; Székely and
+/// Rizzo, 2013). It needs no test images, and runs on the CPU. If the distance is around 0, samples are as close to real images as real images are to
+/// each other. If it's above 1, the samples are broken. Samples that are too similar to each other also increase the distance.
 /// </summary>
 /// <remarks>
 /// If the data set has image pairs, each input has only one target, so the input's samples are compared with this target alone. The result is the
 /// energy score (Gneiting and Raftery, 2007), whose best value isn't known.
 /// </remarks>
-internal sealed class EnergyDistance
+internal sealed class EnergyDistance : IDisposable
 {
     /// <summary>Maximum number of training images that samples are compared with.</summary>
     private const int RealCount = 100;
 
-    /// <summary>Maximum width and height in pixels. Larger images are averaged down to this size.</summary>
-    private const int LargestSize = 32;
+    private const int Latents = FixedSamples.PerCondition;
 
-    private readonly int _channels;
-    private readonly ImageSize _size;
+    private readonly Dataset _training;
+    private readonly BatchRunner _runner;
+    private readonly FixedFilters _filters;
     private readonly List<Comparison> _comparisons;
 
-    private EnergyDistance(Dataset training, List<Comparison> comparisons) =>
-        (_channels, _size, _comparisons) = (
-            training.Channels,
-            FixedSamples.SizeOf(training.Channels, training.ImageSize),
-            comparisons
-        );
-
-    /// <summary>Reads the training images with which a task's samples will be compared. The same data set always gives the same images.</summary>
+    /// <summary>Analyses the training images with which a task's samples will be compared. The same data set always gives the same images.</summary>
     /// <param name="conditions">Conditions of the samples, in order.</param>
-    public static EnergyDistance For(Dataset training, IReadOnlyList<int> conditions) =>
-        new(
-            training,
-            training switch
-            {
-                LabelledImages labelled => OfClasses(labelled, conditions),
-                ImagePairs pairs => OfPairs(pairs, conditions),
-                _ => OfDomains(training, conditions),
-            }
-        );
-
-    /// <summary>Returns the distance of the samples from the training images. NaN if a pixel is NaN.</summary>
-    /// <param name="samples">Images from <see cref="FixedSamples.Generate"/>.</param>
-    public double Compute(ReadOnlySpan<float> samples)
+    /// <exception cref="OperationCanceledException"><paramref name="abort"/> was cancelled.</exception>
+    public EnergyDistance(Dataset training, IReadOnlyList<int> conditions, CancellationToken abort)
     {
-        var length = _channels * _size.Pixels;
-        var images = new float[samples.Length / length][];
-        for (var i = 0; i < images.Length; i++)
+        (_training, _runner) = (training, new BatchRunner(1, abort));
+        _filters = new FixedFilters(training.Channels, training.ImageSize, ComputeDevice.Cpu);
+        _comparisons = training switch
         {
-            images[i] = Shrink(samples.Slice(i * length, length), _size);
-        }
-
-        var (distance, spread) = (0.0, 0.0);
-        foreach (var comparison in _comparisons)
-        {
-            distance += comparison.DistanceOf(images);
-            spread += comparison.Spread;
-        }
-
-        // If all real images are equal, there is no spread to divide by.
-        return spread > 0 ? distance / spread : distance;
+            LabelledImages labelled => OfClasses(labelled, conditions),
+            ImagePairs pairs => OfPairs(pairs, conditions),
+            _ => OfDomains(training, conditions),
+        };
     }
 
-    private static float[] Shrink(ReadOnlySpan<float> image, ImageSize size) =>
-        AreaResize.Apply(image, size, new(Math.Min(size.Height, LargestSize), Math.Min(size.Width, LargestSize)));
+    /// <summary>Returns the features of images, [images, F].</summary>
+    /// <param name="images">[images, C, H, W], in the size of the data set.</param>
+    public float[] Describe(float[] images)
+    {
+        var length = _training.ImageLength;
+        var all = new RealImages(images.Length / length, (i, chw) => images.AsSpan(i * length, length).CopyTo(chw));
+        return Describe(all, [.. Enumerable.Range(0, all.Count)]);
+    }
+
+    /// <summary>
+    /// Returns the distance of the samples from the training images. NaN if a pixel is NaN. Its error says how much it would change with other
+    /// latents. The jackknife estimates that from the distances without one of the 16 latents.
+    /// </summary>
+    /// <param name="features">[conditions, 16, F], from <see cref="Describe(float[])"/>.</param>
+    public Estimate Compute(float[] features)
+    {
+        var samples = features.Chunk(_filters.Length).ToArray();
+        var distances = _comparisons.ConvertAll(comparison => comparison.Measure(samples));
+
+        // If all real images are equal, there is no spread to divide by.
+        var spread = _comparisons.Sum(comparison => comparison.Spread) is > 0 and var sum ? sum : 1;
+        double[] partial = [.. Enumerable.Range(0, Latents).Select(Without)];
+        return new Estimate(Without(latent: -1), Estimate.Average(partial).Error * (Latents - 1));
+
+        double Without(int latent) => distances.Sum(distance => distance(latent)) / spread;
+    }
+
+    public void Dispose() => _filters.Dispose();
+
+    /// <summary>Returns the mean distance between two different images. 0 if there is only one.</summary>
+    private static double MeanDistance(float[][] images) =>
+        images.SelectMany((one, i) => images.Take(i).Select(other => Distance(one, other))).DefaultIfEmpty().Average();
+
+    private static double Distance(float[] one, float[] other) => TensorPrimitives.Distance(one, other);
 
     /// <summary>Compares the samples of each class with training images of that class.</summary>
-    private static List<Comparison> OfClasses(LabelledImages images, IReadOnlyList<int> conditions)
-    {
-        return
+    private List<Comparison> OfClasses(LabelledImages images, IReadOnlyList<int> conditions) =>
         [
             .. from row in Enumerable.Range(0, conditions.Count)
             let indices = images.FindImages(conditions[row], least: 10)
             where indices.Length > 0
-            let real = Read(images, indices.Length, (index, chw) => images.CopyImage(indices[index], chw))
+            let real = Read(new(indices.Length, (index, chw) => images.CopyImage(indices[index], chw)))
             let spread = MeanDistance(real)
             select new Comparison([row], real, spread, spread),
         ];
-    }
 
     /// <summary>
     /// Compares the samples of each input with its target. The result is later divided by the mean distance between targets of different inputs.
     /// </summary>
-    private static List<Comparison> OfPairs(ImagePairs pairs, IReadOnlyList<int> conditions)
+    private List<Comparison> OfPairs(ImagePairs pairs, IReadOnlyList<int> conditions)
     {
-        var targets = RealImages.Create(pairs);
-        var spread = MeanDistance(Read(pairs, pairs.Count, targets.Copy));
+        var targets = RealImages.Targets(pairs)[0];
+        var spread = MeanDistance(Read(targets));
         return
         [
             .. conditions.Select(
-                (condition, row) =>
-                    new Comparison(
-                        [row],
-                        Read(pairs, count: 1, (_, chw) => targets.Copy(condition, chw)),
-                        OwnDistance: 0,
-                        spread
-                    )
+                (condition, row) => new Comparison([row], [Describe(targets, [condition])], OwnDistance: 0, spread)
             ),
         ];
     }
 
     /// <summary>Compares all translations into a domain with training images of that domain.</summary>
-    private static List<Comparison> OfDomains(Dataset domains, IReadOnlyList<int> conditions)
+    private List<Comparison> OfDomains(Dataset domains, IReadOnlyList<int> conditions)
     {
         var rows = Enumerable.Range(0, conditions.Count).ToLookup(row => RealImages.TargetOf(domains, conditions[row]));
         return
         [
             .. from target in RealImages.Targets(domains).Select((real, number) => (Real: real, Rows: rows[number]))
             where target.Rows.Any()
-            let real = Read(domains, target.Real.Count, target.Real.Copy)
+            let real = Read(target.Real)
             let spread = MeanDistance(real)
             select new Comparison([.. target.Rows], real, spread, spread),
         ];
     }
 
-    /// <summary>Reads randomly chosen images. The seed is fixed, so the choice is always the same.</summary>
-    private static float[][] Read(Dataset dataset, int count, CopyImage copy)
-    {
-        // Scale in the same two steps as the samples, so that both are equally blurred.
-        var (image, size) = (new float[dataset.ImageLength], FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize));
-        return
-        [
-            .. RealImages
-                .Choose(count, RealCount, seed: 0)
-                .Select(index =>
-                {
-                    copy(index, image);
-                    return Shrink(AreaResize.Apply(image, dataset.ImageSize, size), size);
-                }),
-        ];
-    }
+    /// <summary>Returns the features of randomly chosen images. The seed is fixed, so the choice is always the same.</summary>
+    private float[][] Read(RealImages images) =>
+        [.. Describe(images, RealImages.Choose(images.Count, RealCount, seed: 0)).Chunk(_filters.Length)];
 
-    /// <summary>Returns the mean distance between two different images. 0 if there is only one.</summary>
-    private static double MeanDistance(float[][] images)
-    {
-        var (sum, pairs) = (0.0, 0);
-        for (var one = 1; one < images.Length; one++)
-        {
-            foreach (var distance in PixelDistance.RootMeanSquares(images[one], images.AsSpan(0, one)))
-            {
-                sum += distance;
-                pairs++;
-            }
-        }
-
-        return pairs > 0 ? sum / pairs : 0;
-    }
-
-    private delegate void CopyImage(int index, Span<float> chw);
+    private float[] Describe(RealImages images, int[] indices) =>
+        images.Describe(indices, _training, _filters, ComputeDevice.Cpu, _runner);
 
     /// <summary>Samples that are compared with the same real images.</summary>
     /// <param name="Rows">Rows of these samples in the sample picture, which has one row for each condition.</param>
@@ -162,32 +133,24 @@ internal sealed class EnergyDistance
     /// <param name="Spread">Mean distance between real images, by which the energy distance is divided.</param>
     private sealed record Comparison(int[] Rows, float[][] Real, double OwnDistance, double Spread)
     {
-        public double DistanceOf(float[][] samples)
+        /// <summary>Returns a function that gives the distance without the samples of one latent.</summary>
+        public Func<int, double> Measure(float[][] samples)
         {
-            var (toReal, between, pairs) = (0.0, 0.0, 0);
-            int[] own =
-            [
-                .. Rows.SelectMany(row => Enumerable.Range(row * FixedSamples.PerCondition, FixedSamples.PerCondition)),
-            ];
-            for (var i = 0; i < own.Length; i++)
-            {
-                foreach (var distance in PixelDistance.RootMeanSquares(samples[own[i]], Real))
-                {
-                    toReal += distance;
-                }
+            int[] own = [.. Rows.SelectMany(row => Enumerable.Range(row * Latents, Latents))];
+            var toReal = own.Select(i => (Latent: i % Latents, Value: Real.Average(real => Distance(samples[i], real))))
+                .ToList();
 
-                for (var j = 0; j < i; j++)
-                {
-                    // Skip two translations of the same image. They share its content, so they aren't independent samples of the domain.
-                    if (Rows.Length == 1 || own[i] / FixedSamples.PerCondition != own[j] / FixedSamples.PerCondition)
-                    {
-                        between += PixelDistance.RootMeanSquare(samples[own[i]], samples[own[j]]);
-                        pairs++;
-                    }
-                }
-            }
-
-            return (2 * toReal / (own.Length * Real.Length)) - (between / pairs) - OwnDistance;
+            // Skip two translations of the same image. They share its content, so they aren't independent samples of the domain.
+            var between = (
+                from i in own
+                from j in own
+                where j < i && (Rows.Length == 1 || i / Latents != j / Latents)
+                select (One: i % Latents, Other: j % Latents, Value: Distance(samples[i], samples[j]))
+            ).ToList();
+            return latent =>
+                (2 * toReal.Where(sample => sample.Latent != latent).Average(sample => sample.Value))
+                - between.Where(pair => pair.One != latent && pair.Other != latent).Average(pair => pair.Value)
+                - OwnDistance;
         }
     }
 }

@@ -44,19 +44,6 @@ internal sealed class FeatureRows
 
         return new FeatureRows(values, Length);
     }
-
-    /// <summary>Checks that the rows of another set have the same length.</summary>
-    /// <exception cref="ArgumentException">The lengths differ.</exception>
-    public void CheckComparable(FeatureRows other)
-    {
-        if (other.Length != Length)
-        {
-            throw new ArgumentException(
-                $"rows of {Length} and of {other.Length} elements cannot be compared",
-                nameof(other)
-            );
-        }
-    }
 }
 
 /// <summary>
@@ -80,10 +67,8 @@ internal static class RowProducts
     /// Calls <paramref name="take"/> for every row x of <paramref name="rows"/>, with its inner products x·y with all rows y of
     /// <paramref name="columns"/>.
     /// </summary>
-    /// <exception cref="ArgumentException">The rows of the two sets differ in length.</exception>
     public static void Inner(FeatureRows rows, FeatureRows columns, TakeRow take)
     {
-        rows.CheckComparable(columns);
         using var scope = NewDisposeScope();
         var right = Matrix(columns, 0, columns.Count).t();
         ForBlocks(rows, columns.Count, block => block.mm(right), BatchRunner.Inline, take);
@@ -93,10 +78,8 @@ internal static class RowProducts
     /// Calls <paramref name="take"/> for every row x of <paramref name="rows"/>, with its squared distances |x - y|^2 from all rows y of
     /// <paramref name="columns"/>. Rounding never makes them negative.
     /// </summary>
-    /// <exception cref="ArgumentException">The rows of the two sets differ in length.</exception>
     public static void SquaredDistances(FeatureRows rows, FeatureRows columns, BatchRunner? runner, TakeRow take)
     {
-        rows.CheckComparable(columns);
         using var scope = NewDisposeScope();
         var right = Matrix(columns, 0, columns.Count);
         var (transposed, squares) = (right.t(), right.mul(right).sum(dim: 1).unsqueeze(0));

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -11,23 +12,10 @@ namespace DivCo.Training.Evaluation.Metrics;
 internal static class FrechetDistance
 {
     /// <returns>A distance of at least 0, in squared units of the features. NaN if an argument has a value that isn't finite.</returns>
-    /// <exception cref="ArgumentException">The Gaussians differ in size.</exception>
     public static double Compute(Gaussian one, Gaussian other)
     {
         var size = one.Mean.Length;
-        if (other.Mean.Length != size || one.Covariance.Length != size * size || other.Covariance.Length != size * size)
-        {
-            throw new ArgumentException(
-                $"means of {size} and {other.Mean.Length} elements and covariances of {one.Covariance.Length} and {other.Covariance.Length} elements don't match",
-                nameof(other)
-            );
-        }
-
-        if (
-            new[] { one.Mean, one.Covariance, other.Mean, other.Covariance }.Any(values =>
-                values.Any(value => !double.IsFinite(value))
-            )
-        )
+        if (!one.IsFinite || !other.IsFinite)
         {
             return double.NaN;
         }
@@ -43,6 +31,32 @@ internal static class FrechetDistance
     }
 
     /// <summary>
+    /// Returns the standard error of the distance: how much it would change with other generated samples. By the delta method, that's the standard
+    /// error of the samples' influences. A sample at d from their mean m2 has the influence 2 d·(m2 - m1) + |d|^2 - d·Td, where T = C1^(1/2)
+    /// (C1^(1/2) C2 C1^(1/2))^(-1/2) C1^(1/2) is the optimal transport from the generated to the real Gaussian.
+    /// </summary>
+    /// <param name="fitted">The Gaussian of <paramref name="generated"/>. All values must be finite.</param>
+    public static double ComputeError(Gaussian real, Gaussian fitted, FeatureRows generated)
+    {
+        using var scope = NewDisposeScope();
+        var (cpu, size) = (ComputeDevice.Cpu, generated.Length);
+        var (root, product) = Multiply(real.Covariance, fitted.Covariance, size);
+        var (values, vectors) = linalg.eigh(product);
+
+        // With fewer samples than features, some eigenvalues are only rounding errors. No sample varies in their directions.
+        var eigenvalues = ComputeDevice.Read<double>(values);
+        var least = 1e-13 * Math.Max(0, eigenvalues[^1]);
+        var scales = Array.ConvertAll(eigenvalues, value => value > least ? Math.Pow(value, -0.25) : 0);
+        var mean = cpu.From<double>(fitted.Mean, size);
+        var shift = mean - cpu.From<double>(real.Mean, size);
+        var centred = RowProducts.Matrix(generated, 0, generated.Count) - mean;
+        var moved = centred.mm(root.mm(vectors).mul(cpu.From<double>(scales, size)));
+        var along = ComputeDevice.Read<double>(centred.mv(shift));
+        var squares = ComputeDevice.Read<double>(centred.mul_(centred).sum(dim: 1) - moved.mul_(moved).sum(dim: 1));
+        return Estimate.Average([.. along.Zip(squares, (first, second) => (2 * first) + second)]).Error;
+    }
+
+    /// <summary>
     /// Returns tr((C1 C2)^(1/2)). The product C1 C2 isn't symmetric, but it has the same eigenvalues as the symmetric matrix C1^(1/2) C2 C1^(1/2). So
     /// only roots of symmetric positive semidefinite matrices are needed, which are real. Singular covariances (fewer samples than features) work
     /// too, without a term added to their diagonal.
@@ -50,54 +64,16 @@ internal static class FrechetDistance
     private static double TraceOfRoot(double[] covariance1, double[] covariance2, int size)
     {
         using var scope = NewDisposeScope();
-        var (values, vectors) = linalg.eigh(ComputeDevice.Cpu.From<double>(covariance1, size, size));
-        var root = vectors.mul(values.relu().sqrt()).mm(vectors.t());
-        var product = root.mm(ComputeDevice.Cpu.From<double>(covariance2, size, size)).mm(root);
+        var (_, product) = Multiply(covariance1, covariance2, size);
         return ComputeDevice.Read<double>(linalg.eigvalsh(product).relu().sqrt().sum())[0];
     }
-}
 
-/// <summary>Variance between images of the same condition. It's close to 0 if a generator ignores its latent.</summary>
-public static class SampleVariance
-{
-    /// <summary>Returns the variance of the condition whose images differ the least.</summary>
-    /// <param name="images">[conditions, per condition, pixels].</param>
-    /// <returns>The unbiased variance of a pixel over the images of the condition, averaged over the pixels.</returns>
-    public static double Minimum(ReadOnlySpan<float> images, int conditions, int perCondition)
+    /// <summary>Returns C1^(1/2), and C1^(1/2) C2 C1^(1/2).</summary>
+    private static (Tensor Root, Tensor Product) Multiply(double[] covariance1, double[] covariance2, int size)
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(conditions, 1);
-        ArgumentOutOfRangeException.ThrowIfLessThan(perCondition, 2);
-        var pixels = images.Length / (conditions * perCondition);
-        var least = double.PositiveInfinity;
-        for (var condition = 0; condition < conditions; condition++)
-        {
-            var ofCondition = images.Slice(condition * perCondition * pixels, perCondition * pixels);
-            var total = 0.0;
-            for (var pixel = 0; pixel < pixels; pixel++)
-            {
-                var (sum, squares) = (0.0, 0.0);
-                for (var i = 0; i < perCondition; i++)
-                {
-                    sum += ofCondition[(i * pixels) + pixel];
-                }
-
-                for (var i = 0; i < perCondition; i++)
-                {
-                    var distance = ofCondition[(i * pixels) + pixel] - (sum / perCondition);
-                    squares += distance * distance;
-                }
-
-                total += squares / (perCondition - 1);
-            }
-
-            // NaN must not get lost in the comparison, because it shows that a condition is broken.
-            least =
-                double.IsNaN(total) ? double.NaN
-                : double.IsNaN(least) ? least
-                : Math.Min(least, total / pixels);
-        }
-
-        return least;
+        var (values, vectors) = linalg.eigh(ComputeDevice.Cpu.From<double>(covariance1, size, size));
+        var root = vectors.mul(values.relu().sqrt()).mm(vectors.t());
+        return (root, root.mm(ComputeDevice.Cpu.From<double>(covariance2, size, size)).mm(root));
     }
 }
 
@@ -106,6 +82,8 @@ public static class SampleVariance
 /// <param name="Covariance">[n, n], row-major; symmetric and positive semidefinite up to rounding.</param>
 internal sealed record Gaussian(double[] Mean, double[] Covariance)
 {
+    public bool IsFinite => Mean.All(double.IsFinite) && Covariance.All(double.IsFinite);
+
     /// <summary>Computes the mean of the rows, and their covariance with divisor count - 1.</summary>
     /// <exception cref="ArgumentException">There are fewer than two rows.</exception>
     public static Gaussian Fit(FeatureRows rows)

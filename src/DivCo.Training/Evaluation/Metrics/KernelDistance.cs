@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.Metrics;
@@ -6,19 +7,17 @@ namespace DivCo.Training.Evaluation.Metrics;
 /// Kernel distance of two sets of features (KID; Binkowski, Sutherland, Arbel and Gretton, ICLR 2018). It's the unbiased estimate of MMD^2
 /// with the kernel (x·y / F + 1)^3, averaged over disjoint blocks of shuffled samples.
 /// </summary>
-/// <param name="Mean">The distance, averaged over the blocks. It can be slightly below 0 if the sets are similar.</param>
-/// <param name="StandardError">Standard error of the mean, estimated from the blocks. NaN for a single block.</param>
-internal sealed record KernelDistance(double Mean, double StandardError)
+internal static class KernelDistance
 {
     /// <summary>Default number of samples in a block.</summary>
     public const int BlockSize = 1000;
 
     /// <param name="blockSize">Number of samples in a block, at least 2. Reduced if a set is smaller.</param>
     /// <param name="seed">Seed for shuffling the samples.</param>
-    /// <exception cref="ArgumentException">The rows differ in length, or a set has fewer than two.</exception>
-    public static KernelDistance Compute(FeatureRows real, FeatureRows generated, ulong seed, int blockSize = BlockSize)
+    /// <returns>The distance can be slightly below 0 if the sets are similar. Its error is NaN for a single block.</returns>
+    /// <exception cref="ArgumentOutOfRangeException">A set has fewer than two rows.</exception>
+    public static Estimate Compute(FeatureRows real, FeatureRows generated, ulong seed, int blockSize = BlockSize)
     {
-        real.CheckComparable(generated);
         var samples = Math.Min(real.Count, generated.Count);
         var size = Math.Min(blockSize, samples);
         ArgumentOutOfRangeException.ThrowIfLessThan(size, 2, nameof(blockSize));
@@ -36,12 +35,7 @@ internal sealed record KernelDistance(double Mean, double StandardError)
                 )
             )
             .ToArray();
-        var mean = blocks.Average();
-        var squares = blocks.Sum(block => (block - mean) * (block - mean));
-        return new KernelDistance(
-            mean,
-            blocks.Length > 1 ? Math.Sqrt(squares / (blocks.Length - 1) / blocks.Length) : double.NaN
-        );
+        return Estimate.Average(blocks);
     }
 
     /// <summary>Computes the unbiased estimate for one block: no sample is compared with itself.</summary>

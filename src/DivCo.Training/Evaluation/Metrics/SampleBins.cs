@@ -1,3 +1,4 @@
+using System.Numerics.Tensors;
 using DivCo.Training.Torch;
 using MathNet.Numerics;
 
@@ -76,15 +77,6 @@ internal sealed class SampleBins
             ]
             : [.. Enumerable.Range(0, length)];
 
-    /// <summary>Copies the used dimensions of a vector.</summary>
-    public static void Project(ReadOnlySpan<float> vector, ReadOnlySpan<int> dimensions, Span<float> destination)
-    {
-        for (var i = 0; i < dimensions.Length; i++)
-        {
-            destination[i] = vector[dimensions[i]];
-        }
-    }
-
     /// <returns>(2 + bins) * dimensions + bins values.</returns>
     public float[] ToArray() => [.. _offsets, .. _scales, .. _centres.Values.Span, .. TrainingCounts];
 
@@ -143,11 +135,9 @@ internal static class BinCounts
     /// Returns the z-score of each bin, from the two-proportion test with pooled variance. NaN for a bin that has no samples, or all of
     /// them.
     /// </summary>
-    /// <exception cref="ArgumentException">The numbers of bins differ, a count is negative, or a set is empty.</exception>
     public static double[] Scores(ReadOnlySpan<int> first, ReadOnlySpan<int> second)
     {
-        (long n, long m) = (Total(first), Total(second));
-        CheckSameBins(first, second);
+        (long n, long m) = (TensorPrimitives.Sum(first), TensorPrimitives.Sum(second));
         double[] scores = new double[first.Length];
         for (int bin = 0; bin < scores.Length; bin++)
         {
@@ -160,7 +150,6 @@ internal static class BinCounts
     }
 
     /// <summary>Returns the NDB: the number of bins whose proportions differ with a two-tailed p below <paramref name="significance"/>.</summary>
-    /// <exception cref="ArgumentException">The numbers of bins differ, a count is negative, or a set is empty.</exception>
     public static int StatisticallyDifferent(
         ReadOnlySpan<int> first,
         ReadOnlySpan<int> second,
@@ -168,11 +157,9 @@ internal static class BinCounts
     ) => Scores(first, second).Count(z => SpecialFunctions.Erfc(Math.Abs(z) / Math.Sqrt(2)) < significance);
 
     /// <summary>Returns the JSD: KL(p|m)/2 + KL(q|m)/2 with m = (p + q)/2 and the natural logarithm. It ranges from 0 to ln 2.</summary>
-    /// <exception cref="ArgumentException">The numbers of bins differ, a count is negative, or a set is empty.</exception>
     public static double JensenShannonDivergence(ReadOnlySpan<int> first, ReadOnlySpan<int> second)
     {
-        (long n, long m) = (Total(first), Total(second));
-        CheckSameBins(first, second);
+        (long n, long m) = (TensorPrimitives.Sum(first), TensorPrimitives.Sum(second));
         double sum = 0;
         for (int bin = 0; bin < first.Length; bin++)
         {
@@ -182,28 +169,5 @@ internal static class BinCounts
         }
 
         return sum / 2;
-    }
-
-    private static void CheckSameBins(ReadOnlySpan<int> first, ReadOnlySpan<int> second)
-    {
-        if (first.Length != second.Length)
-        {
-            throw new ArgumentException(
-                $"counts of {first.Length} and of {second.Length} bins cannot be compared",
-                nameof(second)
-            );
-        }
-    }
-
-    private static long Total(ReadOnlySpan<int> counts)
-    {
-        long total = 0;
-        foreach (int count in counts)
-        {
-            total +=
-                count >= 0 ? count : throw new ArgumentException($"a bin cannot hold {count} samples", nameof(counts));
-        }
-
-        return total > 0 ? total : throw new ArgumentException("there are no samples to compare", nameof(counts));
     }
 }

@@ -1,39 +1,39 @@
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Tests.Data;
+using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
+using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
-/// <summary>
-/// Trains the classifier completely on Fashion-MNIST, which takes about two minutes
-/// on one CPU thread. With half as many samples, its accuracy stays below 90 %.
-/// </summary>
-[Trait("speed", "slow")]
+/// <summary>Tests the network from <c>python -m divco.features --classifier</c>.</summary>
 [Trait("speed", "long")]
-public sealed class ClassifierTests(ITestOutputHelper output)
+public sealed class ClassifierTests
 {
     [Fact]
-    public void Nine_in_ten_test_images_of_fashion_mnist_are_classified_correctly()
+    public void Its_features_tell_the_classes_apart_in_grey_images_of_another_size()
     {
-        var root = DataRoot.OfFashionMnist();
-        TorchRuntime.EnterThread();
-        var (training, test) = (Data(Split.Train), Data(Split.Test));
-        var network = new ClassifierNetwork(training.Channels, training.ImageSize, training.Classes);
-        using var parameters = new FlatTensors(network.Parameters, ComputeDevice.Cpu);
-        ClassifierTraining.Run(
-            network,
-            parameters,
-            training,
-            seed: 0,
-            ClassifierTraining.Samples,
-            TestContext.Current.CancellationToken
+        Python.Require("torch", "torchvision");
+        using var folder = new TemporaryFolder();
+        Python.Run(
+            folder,
+            """
+            import functools, pathlib, sys, PIL.Image, divco.features
+            for name, level in ("dark", 30), ("light", 200):
+                pathlib.Path("train", name).mkdir(parents=True)
+                for i in range(20):
+                    PIL.Image.new("L", (40, 24), level + i).save(f"train/{name}/{i}.png")
+            divco.features.Classifier.__init__ = functools.partialmethod(divco.features.Classifier.__init__, steps=40)
+            sys.argv[1:] = ["--classifier", "train"]
+            divco.features.main()
+            """
         );
-        var accuracy = ClassifierTraining.Accuracy(network, parameters, test, TestContext.Current.CancellationToken);
-        output.WriteLine($"{accuracy:P2} of {test.Count} right");
-        Assert.InRange(accuracy, 0.9, 1);
-
-        ClassifierData Data(Split split) =>
-            ClassifierData.Create(DatasetCatalog.Open("fashion-mnist", split, 32, 1, root));
+        using var net = new ExportedFeatures(folder.File("classifier.pt2"), 1, 16, ComputeDevice.Cpu);
+        using var scope = NewDisposeScope();
+        float[] images = [.. ((float[])[-0.7f, -0.65f, 0.6f]).SelectMany(grey => Enumerable.Repeat(grey, 16 * 16))];
+        var rows = ComputeDevice
+            .Read<float>(net.Features(TensorMemory.Float32(images, 3, 1, 16, 16)))
+            .Chunk(128)
+            .ToList();
+        Assert.True(RandomRows.SquaredDistance(rows[0], rows[2]) > 10 * RandomRows.SquaredDistance(rows[0], rows[1]));
     }
 }

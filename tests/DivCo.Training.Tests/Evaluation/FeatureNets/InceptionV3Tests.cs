@@ -7,7 +7,7 @@ using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
-/// <summary>Tests the network from <c>python -m divco.features inception</c>, with random weights.</summary>
+/// <summary>Tests the network from <c>python -m divco.features --inception</c>, with random weights.</summary>
 [Trait("speed", "long")]
 public sealed class InceptionV3Tests
 {
@@ -16,12 +16,12 @@ public sealed class InceptionV3Tests
     [Fact]
     public void Its_features_are_those_of_plain_loops_over_the_published_architecture()
     {
-        Python.Require("torch", "torchvision", "safetensors");
+        Python.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
         Python.Run(
             folder,
             $"""
-            import sys, torch, torchvision, divco.features
+            import hashlib, pathlib, sys, torch, torchvision, divco.features
             assert divco.features.InceptionV3.SIZE == (299, 299)
             divco.features.InceptionV3.SIZE = ({Side}, {Side})
 
@@ -35,7 +35,14 @@ public sealed class InceptionV3Tests
                 elif value.is_floating_point():
                     value.uniform_(-0.3, 0.3)
             torch.save(weights, "weights.pth")
-            sys.argv[1:] = ["inception", "weights.pth", "inception.pt2"]
+            sys.argv[1:] = ["--inception", "weights.pth"]
+            try:
+                divco.features.main()
+            except SystemExit as refusal:
+                assert refusal.code == 2
+            assert not pathlib.Path("inception.pt2").exists(), "weights that only look like the published ones were accepted"
+
+            divco.features.PUBLISHED["InceptionV3"] = (hashlib.sha256(pathlib.Path("weights.pth").read_bytes()).hexdigest(), "")
             divco.features.main()
             """
         );

@@ -1,13 +1,12 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
-/// <summary>Tests the network from <c>python -m divco.features lpips</c>, with random weights.</summary>
+/// <summary>Tests the network from <c>python -m divco.features --lpips</c>, with random weights.</summary>
 [Trait("speed", "long")]
 public sealed class LpipsTests
 {
@@ -27,8 +26,11 @@ public sealed class LpipsTests
         Python.Run(
             folder,
             """
-            import sys, divco.features
-            sys.argv[1:] = ["lpips", "weights.safetensors", "lpips.pt2"]
+            import hashlib, pathlib, sys, safetensors.torch, torch, divco.features
+            for name, file in ("AlexNet", "alexnet.pth"), ("LPIPS 0.1", "alex.pth"):
+                torch.save(safetensors.torch.load_file("weights.safetensors"), file)
+                divco.features.PUBLISHED[name] = (hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest(), "")
+            sys.argv[1:] = ["--lpips", "alexnet.pth", "alex.pth"]
             divco.features.main()
             """
         );
@@ -38,9 +40,9 @@ public sealed class LpipsTests
             .Select(seed => RandomRows.Of(1, 3 * Side * Side, seed).Values.ToArray())
             .ToArray();
         using var scope = NewDisposeScope();
-        var found = PerceptualDistance.Compute(
-            net.Embed(TensorMemory.Float32(images[0], 1, 3, Side, Side)),
-            net.Embed(TensorMemory.Float32(images[1], 1, 3, Side, Side))
+        var found = RandomRows.SquaredDistance(
+            ComputeDevice.Read<float>(net.Features(TensorMemory.Float32(images[0], 1, 3, Side, Side))),
+            ComputeDevice.Read<float>(net.Features(TensorMemory.Float32(images[1], 1, 3, Side, Side)))
         );
 
         var weights = tensors.ToDictionary(
@@ -76,27 +78,27 @@ public sealed class LpipsTests
 
         Assert.Equal([64, 192, 384, 256, 256], layers[0].Select(layer => layer.Channels));
         Assert.True(expected > 0.01);
-        Assert.Equal(expected, found.Single(), 1e-4 * expected);
+        Assert.Equal(expected, found, 1e-4 * expected);
 
         // The same file takes grey images of another size.
         using var small = new ExportedFeatures(folder.File("lpips.pt2"), 1, 32, ComputeDevice.Cpu);
         var grey = TensorMemory.Float32(images[0].AsSpan(0, 32 * 32), 1, 1, 32, 32);
         Assert.Equal(
-            ComputeDevice.Read<float>(net.Embed(grey.repeat(1, 3, 1, 1))),
-            ComputeDevice.Read<float>(small.Embed(grey))
+            ComputeDevice.Read<float>(net.Features(grey.repeat(1, 3, 1, 1))),
+            ComputeDevice.Read<float>(small.Features(grey))
         );
     }
 
-    /// <summary>Returns weights with the names and shapes of the authors' package.</summary>
+    /// <summary>Returns weights with the names and shapes of torchvision's AlexNet and the authors' linear layers.</summary>
     private static IEnumerable<TensorRecord> RandomWeights()
     {
         (string Name, long[] Shape)[] convolutions =
         [
-            ("net.slice1.0", [64, 3, 11, 11]),
-            ("net.slice2.3", [192, 64, 5, 5]),
-            ("net.slice3.6", [384, 192, 3, 3]),
-            ("net.slice4.8", [256, 384, 3, 3]),
-            ("net.slice5.10", [256, 256, 3, 3]),
+            ("features.0", [64, 3, 11, 11]),
+            ("features.3", [192, 64, 5, 5]),
+            ("features.6", [384, 192, 3, 3]),
+            ("features.8", [256, 384, 3, 3]),
+            ("features.10", [256, 256, 3, 3]),
         ];
         foreach (var (layer, (name, shape)) in convolutions.Index())
         {
@@ -120,11 +122,11 @@ public sealed class LpipsTests
         var scaled = new PlainMaps([.. image.Select(value => (double)value)], 3, Side, Side).Map(
             (value, channel) => (value - shift[channel]) / scale[channel]
         );
-        var one = Layer("net.slice1.0", scaled, 64, 11, 4, 2);
-        var two = Layer("net.slice2.3", one.Pool(Enumerable.Max, 2, 0), 192, 5, 1, 2);
-        var three = Layer("net.slice3.6", two.Pool(Enumerable.Max, 2, 0), 384, 3, 1, 1);
-        var four = Layer("net.slice4.8", three, 256, 3, 1, 1);
-        return [one, two, three, four, Layer("net.slice5.10", four, 256, 3, 1, 1)];
+        var one = Layer("features.0", scaled, 64, 11, 4, 2);
+        var two = Layer("features.3", one.Pool(Enumerable.Max, 2, 0), 192, 5, 1, 2);
+        var three = Layer("features.6", two.Pool(Enumerable.Max, 2, 0), 384, 3, 1, 1);
+        var four = Layer("features.8", three, 256, 3, 1, 1);
+        return [one, two, three, four, Layer("features.10", four, 256, 3, 1, 1)];
 
         PlainMaps Layer(string name, PlainMaps x, int outputs, int kernel, int stride, int padding) =>
             x.Convolve(weights[$"{name}.weight"], outputs, (kernel, kernel), stride, (padding, padding))

@@ -43,12 +43,4 @@ public sealed class BinCountsTests
         Assert.Equal(double.NaN, BinCounts.Scores([10, 0], [20, 0])[1]);
         Assert.Equal(0, BinCounts.StatisticallyDifferent([10, 0], [20, 0]));
     }
-
-    [Fact]
-    public void Counts_that_cannot_be_compared_are_refused()
-    {
-        Assert.Throws<ArgumentException>(() => BinCounts.Scores([1], [1, 2]));
-        Assert.Throws<ArgumentException>(() => BinCounts.Scores([-1, 2], [1, 2]));
-        Assert.Throws<ArgumentException>(() => BinCounts.JensenShannonDivergence([0, 0], [1, 2]));
-    }
 }

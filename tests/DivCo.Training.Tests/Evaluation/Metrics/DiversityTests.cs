@@ -45,25 +45,6 @@ public sealed class DiversityTests
         Assert.Equal(sum / Classes, Diversity.Compute(images, Classes, PerClass), 1e-12);
     }
 
-    [Theory]
-    [InlineData(0)]
-    [InlineData(3)]
-    [InlineData(4)]
-    [InlineData(11)]
-    public void Distances_to_many_images_have_the_same_bits_as_single_distances(int count)
-    {
-        var random = new Random(count);
-        var images = Enumerable
-            .Range(0, count + 1)
-            .Select(_ => Enumerable.Range(0, 1027).Select(_ => (random.NextSingle() * 2) - 1).ToArray())
-            .ToArray();
-
-        Assert.Equal(
-            images[1..].Select(other => PixelDistance.RootMeanSquare(images[0], other)),
-            PixelDistance.RootMeanSquares(images[0], images.AsSpan(1))
-        );
-    }
-
     [Fact]
     public void Equal_images_have_diversity_0_and_opposite_ones_2()
     {

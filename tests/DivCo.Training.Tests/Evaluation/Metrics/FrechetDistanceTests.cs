@@ -1,5 +1,6 @@
 using DivCo.Training.Evaluation.Metrics;
 using MathNet.Numerics.LinearAlgebra;
+using MathNet.Numerics.Statistics;
 
 namespace DivCo.Training.Tests.Evaluation.Metrics;
 
@@ -18,6 +19,18 @@ public sealed class FrechetDistanceTests
             Matrices.DiagonalOfDiagonalArray([0.7, 1.5, 0.9])
         );
         Assert.Equal(0.380937545294, distance, 1e-11);
+    }
+
+    [Theory]
+    [InlineData(200, 6)]
+    [InlineData(20, 30)]
+    public void The_error_is_the_deviation_of_the_distance_with_other_samples(int samples, int features)
+    {
+        var real = Gaussian.Fit(RandomRows.Of(300, features, seed: 1000));
+        var draws = Enumerable.Range(0, 100).Select(seed => RandomRows.Normal(samples, features, seed)).ToList();
+        var distances = draws.Select(rows => FrechetDistance.Compute(real, Gaussian.Fit(rows)));
+        var errors = draws.Select(rows => FrechetDistance.ComputeError(real, Gaussian.Fit(rows), rows));
+        Assert.InRange(errors.Average() / distances.StandardDeviation(), 0.75, 1.33);
     }
 
     /// <summary>For 2 x 2 matrices, tr((C1 C2)^(1/2)) = sqrt(tr(C1 C2) + 2 sqrt(det(C1 C2))).</summary>
@@ -59,7 +72,7 @@ public sealed class FrechetDistanceTests
     }
 
     [Fact]
-    public void Nan_stays_visible_and_other_sizes_are_refused()
+    public void Nan_stays_visible()
     {
         Matrix<double> identity = Matrices.DenseIdentity(2);
         Matrix<double> broken = identity.Clone();
@@ -67,7 +80,6 @@ public sealed class FrechetDistanceTests
         Vector<double> origin = Vectors.Dense(2);
         Assert.Equal(double.NaN, Distance(origin, identity, origin, broken));
         Assert.Equal(double.NaN, Distance(Vectors.Dense([double.NaN, 0]), identity, origin, identity));
-        Assert.Throws<ArgumentException>(() => Distance(origin, identity, Vectors.Dense(3), identity));
     }
 
     [Fact]

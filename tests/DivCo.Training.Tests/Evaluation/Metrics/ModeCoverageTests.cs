@@ -10,7 +10,7 @@ public sealed class ModeCoverageTests
     {
         Modes modes = Modes.Create(32, 1);
         int[] indices = [.. Enumerable.Range(0, 320)];
-        ModeCoverage coverage = ModeCoverage.Compute(Images(modes, indices), [.. indices.Select(modes.Label)], modes);
+        var coverage = Count(Images(modes, indices), [.. indices.Select(modes.Label)], modes);
         Assert.Equal(32, coverage.Covered);
         Assert.All(coverage.Hits, row => Assert.All(row, hits => Assert.Equal(10, hits)));
         Assert.All(coverage.Misses, misses => Assert.Equal(0, misses));
@@ -22,7 +22,7 @@ public sealed class ModeCoverageTests
         Modes modes = Modes.Create(32, 3);
         int[] labels = [0, 0, 1, 1, 2, 2, 3, 3];
         float[] images = [.. labels.SelectMany(label => modes.Centre(label, 5).ToArray())];
-        ModeCoverage coverage = ModeCoverage.Compute(images, labels, modes);
+        var coverage = Count(images, labels, modes);
         Assert.Equal(4, coverage.Covered);
         Assert.All(coverage.Hits, row => Assert.Equal([0, 0, 0, 0, 0, 2, 0, 0], row));
     }
@@ -42,7 +42,7 @@ public sealed class ModeCoverageTests
             .. Enumerable.Repeat(float.NaN, modes.ImageLength),
             .. modes.Centre(0, 1),
         ];
-        ModeCoverage coverage = ModeCoverage.Compute(images, [0, 1, 2, 0], modes);
+        var coverage = Count(images, [0, 1, 2, 0], modes);
         Assert.Equal(1, coverage.Covered);
         Assert.Equal(1, coverage.Hits[0][1]);
         Assert.Equal([1, 1, 1, 0], coverage.Misses);
@@ -108,19 +108,36 @@ public sealed class ModeCoverageTests
             _ = distances[nearest] < within ? hits[labels[i], nearest]++ : misses[labels[i]]++;
         }
 
-        ModeCoverage coverage = ModeCoverage.Compute(images, labels, modes);
+        var coverage = Count(images, labels, modes);
         Assert.Equal(within, ModeCoverage.HitDistance(modes), 1e-12);
         Assert.Equal(hits.Cast<int>(), coverage.Hits.SelectMany(row => row));
         Assert.Equal(misses, coverage.Misses);
         Assert.InRange(misses.Sum(), 40, 360);
     }
 
-    [Fact]
-    public void Images_that_do_not_fit_are_refused()
+    /// <summary>Returns the number of modes that images show, the images of each mode of each class, and the images of each class that show none.</summary>
+    private static (int Covered, int[][] Hits, int[] Misses) Count(float[] images, int[] labels, Modes modes)
     {
-        Modes modes = Modes.Create(32, 1);
-        Assert.Throws<ArgumentException>(() => ModeCoverage.Compute(new float[1023], [0], modes));
-        Assert.ThrowsAny<ArgumentException>(() => ModeCoverage.Compute(new float[1024], [4], modes));
+        var within = ModeCoverage.HitDistance(modes);
+        var found = images
+            .Chunk(modes.ImageLength)
+            .Zip(labels, (image, label) => (label, ModeCoverage.ModeOf(image, label, modes, within)))
+            .ToList();
+        var classes = Enumerable.Range(0, modes.Classes).ToList();
+        int[][] hits =
+        [
+            .. classes.Select(label =>
+                Enumerable
+                    .Range(0, Modes.ModesPerClass)
+                    .Select(mode => found.Count(one => one == (label, mode)))
+                    .ToArray()
+            ),
+        ];
+        return (
+            hits.Sum(row => row.Count(count => count > 0)),
+            hits,
+            [.. classes.Select(label => found.Count(one => one == (label, null)))]
+        );
     }
 
     private static double Distance(ReadOnlySpan<float> one, ReadOnlySpan<float> other)

@@ -64,9 +64,6 @@ public sealed class SampleBinsTests
         int[] some = SampleBins.Dimensions(3072, seed: 1);
         Assert.Equal(512, some.Distinct().Count(dimension => dimension is >= 0 and < 3072));
         Assert.NotEqual(some, SampleBins.Dimensions(3072, seed: 2));
-        float[] projected = new float[2];
-        SampleBins.Project([5, 6, 7], [2, 0], projected);
-        Assert.Equal([7, 5], projected);
     }
 
     [Fact]

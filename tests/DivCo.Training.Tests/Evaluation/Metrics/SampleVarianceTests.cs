@@ -23,17 +23,17 @@ public sealed class SampleVarianceTests
             1,
             5,
         ];
-        Assert.Equal(0.125, SampleVariance.Minimum(images, 2, 3), 1e-12);
-        Assert.Equal(2.5, SampleVariance.Minimum(images.AsSpan(0, 6), 1, 3), 1e-12);
+        Assert.Equal(0.125, Diversity.LeastVariance(images, 2, 3), 1e-12);
+        Assert.Equal(2.5, Diversity.LeastVariance(images.AsSpan(0, 6), 1, 3), 1e-12);
     }
 
     [Fact]
     public void Equal_images_have_no_variance_and_NaN_stays_visible()
     {
-        Assert.Equal(0, SampleVariance.Minimum([1, 2, 1, 2], 1, 2));
+        Assert.Equal(0, Diversity.LeastVariance([1, 2, 1, 2], 1, 2));
         Assert.True(
             double.IsNaN(
-                SampleVariance.Minimum(
+                Diversity.LeastVariance(
                     [
                         float.NaN,
                         2,
@@ -51,7 +51,7 @@ public sealed class SampleVarianceTests
         );
         Assert.True(
             double.IsNaN(
-                SampleVariance.Minimum(
+                Diversity.LeastVariance(
                     [
                         1,
                         2,

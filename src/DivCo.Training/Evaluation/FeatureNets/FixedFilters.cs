@@ -1,0 +1,124 @@
+using DivCo.Protocol;
+using DivCo.Training.Tasks;
+using DivCo.Training.Torch;
+using TorchSharp;
+using static TorchSharp.torch;
+using static TorchSharp.torch.nn;
+
+namespace DivCo.Training.Evaluation.FeatureNets;
+
+/// <summary>
+/// Features that need no training, for images of any size and number of channels. A thumbnail describes the layout and the colours. The texture is
+/// the mean response of three layers of random filters, which ignore constant areas. Random filters suffice to describe textures (Ustyuzhaninov,
+/// Brendel, Gatys and Bethge, ICLR 2017).
+/// </summary>
+/// <remarks>
+/// The filters run at the image's own size, then at a quarter of it, and so on until it fits into a patch of 32 x 32 pixels. At each scale they see at
+/// most nine patches, so large images cost little more than small ones. After a change, run docs/scripts/ranking and raise the metrics' version.
+/// </remarks>
+internal sealed class FixedFilters : IFeatureNet
+{
+    private const int Patch = 32;
+    private const int PatchesPerSide = 3;
+    private const int Zoom = 4; // between two scales
+    private const int Regions = 2; // on each side of the whole image, for which the smallest scale has separate responses
+    private const int ThumbnailSide = 8;
+    private const int MostThumbnailValues = 512;
+    private const double TextureWeight = 8; // relative to the thumbnail
+
+    private static readonly int[] _widths = [16, 16, 16];
+
+    private readonly Tensor[] _filters;
+    private readonly List<ImageSize> _scales;
+    private readonly long _thumbnail;
+
+    public FixedFilters(int channels, ImageSize size, ComputeDevice device)
+    {
+        _filters = [.. _widths.Select((width, i) => Draw(i, i == 0 ? channels : _widths[i - 1], width, device))];
+        _scales = [size];
+        while (_scales[^1] is { Longer: > Patch } last)
+        {
+            _scales.Add(new((last.Height + Zoom - 1) / Zoom, (last.Width + Zoom - 1) / Zoom));
+        }
+
+        _thumbnail = Math.Clamp((int)Math.Sqrt(MostThumbnailValues / channels), 1, ThumbnailSide);
+        Length =
+            (int)(channels * _thumbnail * _thumbnail) + (_widths.Sum() * (_scales.Count - 1 + (Regions * Regions)));
+    }
+
+    public string Name => "fixed filters";
+
+    public int Length { get; }
+
+    public Tensor Features(Tensor images)
+    {
+        using var _ = no_grad();
+        using var scope = NewDisposeScope();
+        List<Tensor> parts = [Weigh(functional.adaptive_avg_pool2d(images, [_thumbnail, _thumbnail]).flatten(1), 1)];
+        foreach (var size in _scales)
+        {
+            images = size == _scales[0] ? images : functional.adaptive_avg_pool2d(images, [size.Height, size.Width]);
+            var patches = (
+                from top in PlacePatches(size.Height)
+                from left in PlacePatches(size.Width)
+                select images.narrow(2, top, Math.Min(Patch, size.Height)).narrow(3, left, Math.Min(Patch, size.Width))
+            ).ToList();
+            var responses = Respond(cat(patches, 0), patches.Count == 1 ? Regions : 1);
+
+            // The root keeps a few strong edges from hiding the fine texture.
+            var texture = responses.reshape(patches.Count, images.shape[0], -1).mean([0]).sqrt();
+            parts.Add(Weigh(texture, TextureWeight / Math.Sqrt(_scales.Count)));
+        }
+
+        return cat(parts, 1).MoveToOuterDisposeScope();
+    }
+
+    public void Dispose() => Array.ForEach(_filters, filters => filters.Dispose());
+
+    /// <summary>Draws the 3 x 3 filters of a layer. Each sums to 0. Their scale keeps that of the responses from layer to layer.</summary>
+    private static Tensor Draw(int layer, int inputs, int outputs, ComputeDevice device)
+    {
+        using var scope = NewDisposeScope();
+        using var scale = Math.Sqrt(2.0 / (9 * inputs)).ToScalar();
+        var values = new float[outputs * inputs * 9];
+        LatentAugmentation.DrawNormals(new PhiloxStream(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
+        var filters = device.From<float>(values, outputs, inputs, 3, 3);
+        return (filters - filters.mean([2, 3], keepdim: true)).mul(scale).DetachFromDisposeScope();
+    }
+
+    /// <summary>Returns where the patches begin along one side. Each lies in the middle of an equal part of the side.</summary>
+    private static IEnumerable<int> PlacePatches(int side)
+    {
+        var count = Math.Min(PatchesPerSide, (side + Patch - 1) / Patch);
+        return Enumerable
+            .Range(0, count)
+            .Select(i => Math.Clamp((((2 * i) + 1) * side / (2 * count)) - (Patch / 2), 0, Math.Max(0, side - Patch)));
+    }
+
+    /// <summary>Scales features, so that their share of a distance doesn't depend on their number. They stay near 1, as the kernel distance expects.</summary>
+    private Tensor Weigh(Tensor features, double weight)
+    {
+        using var factor = (weight * Math.Sqrt((double)Length / features.shape[1]) / TextureWeight).ToScalar();
+        return features.mul(factor);
+    }
+
+    /// <summary>Returns the mean magnitude of each filter's response in each region, [patches, filters * regions * regions].</summary>
+    private Tensor Respond(Tensor maps, int regions)
+    {
+        List<Tensor> means = [];
+        foreach (var filters in _filters)
+        {
+            var padded = functional.pad(maps, [1, 1, 1, 1], PaddingModes.Replicate);
+            maps = functional.avg_pool2d(
+                functional.conv2d(padded, filters).abs(),
+                [2, 2],
+                [2, 2],
+                [0, 0],
+                ceil_mode: true
+            );
+            means.Add(functional.adaptive_avg_pool2d(maps, [regions, regions]));
+        }
+
+        return cat(means, 1).flatten(1);
+    }
+}
