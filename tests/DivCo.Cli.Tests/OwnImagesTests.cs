@@ -98,7 +98,7 @@ public sealed class OwnImagesTests : IDisposable
     public async Task Init_measures_a_step_if_it_gets_a_time()
     {
         Draw("images", "photos");
-        var (trial, _) = await Init("images", "--hours", "0.01");
+        var (trial, _) = await Init("images", "--hours", "0.001");
         Assert.Equal(10 * trial.Checkpoint.Every, trial.Steps);
     }
 

@@ -37,7 +37,7 @@ internal static class InitCommand
 
     public static readonly Option<double?> Hours = Arguments.Number(
         "--hours",
-        "Time to train on one device of this machine; trains for some seconds to measure a step (default: about ten minutes)",
+        "Time to train on one device of this machine; trains for 20 s to measure a step (default: about ten minutes)",
         "hours",
         0.001,
         TrainingSize.MaxHours
@@ -88,11 +88,18 @@ internal static class InitCommand
         }
 
         // GPUs differ too much in speed for an estimate.
-        var measured =
-            hours is not null || hasGpus
-                ? await PlanCommand.MeasureAsync(SweepDefaults.Apply(sweep.Spec), terminal, cancel)
-                : null;
-        size = size with { StepSeconds = measured?.Cost.StepSeconds ?? size.StepSeconds };
+        if (hours is not null || hasGpus)
+        {
+            terminal.WriteInfo("measuring the time of a step, for about 20 s");
+            var measured = await PlanCommand.MeasureAsync(
+                SweepDefaults.Apply(sweep.Spec),
+                seconds: 20,
+                terminal,
+                cancel
+            );
+            size = size with { StepSeconds = measured?.Cost.StepSeconds ?? size.StepSeconds };
+        }
+
         await System.IO.File.WriteAllTextAsync(file, Write(), cancel);
         if (terminal.Json)
         {

@@ -50,7 +50,7 @@ internal static class PlanCommand
         }
 
         var recorded = await FindRecordedCostAsync(spec, arguments, cancel);
-        var measured = await MeasureAsync(spec, terminal, cancel);
+        var measured = await MeasureAsync(spec, seconds: 5, terminal, cancel);
         if ((recorded ?? measured?.Cost) is not { } cost)
         {
             throw new CommandException(
@@ -160,7 +160,12 @@ internal static class PlanCommand
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
     /// <param name="spec">The spec with its defaults.</param>
-    public static async Task<StepMeasurement?> MeasureAsync(SweepSpec spec, Terminal terminal, CancellationToken cancel)
+    public static async Task<StepMeasurement?> MeasureAsync(
+        SweepSpec spec,
+        int seconds,
+        Terminal terminal,
+        CancellationToken cancel
+    )
     {
         var first = SearchMethods
             .Get(spec.Method)
@@ -172,7 +177,10 @@ internal static class PlanCommand
         var trial = SweepDefaults.Resolve(spec, first.Parameters);
         try
         {
-            return await Computation.RunAsync(() => StepMeasurement.Run(trial, cancel), cancel);
+            return await Computation.RunAsync(
+                () => StepMeasurement.Run(trial, TimeSpan.FromSeconds(seconds), cancel),
+                cancel
+            );
         }
         catch (Exception e) when (Invocation.IsExpected(e))
         {

@@ -20,14 +20,11 @@ namespace DivCo.Cli.Commands;
 /// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
 internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
 {
-    /// <summary>
-    /// Number of warm-up steps, which aren't measured. The first steps are slower, because libtorch still chooses kernels and allocates memory.
-    /// </summary>
-    private const int Warmup = 2;
+    /// <summary>Fewest steps of a measurement. The first two are much slower, because libtorch still chooses kernels and allocates memory.</summary>
+    private const int FewestSteps = 3;
 
-    private static readonly TimeSpan _duration = TimeSpan.FromSeconds(5);
-
-    public static StepMeasurement Run(TrialSpec trial, CancellationToken cancel)
+    /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
+    public static StepMeasurement Run(TrialSpec trial, TimeSpan time, CancellationToken cancel)
     {
         var (devices, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.All);
         if (devices.Count == 0)
@@ -38,7 +35,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            return Measure(trial, devices[0], folder, cancel);
+            return Measure(trial, time, devices[0], folder, cancel);
         }
         finally
         {
@@ -46,12 +43,18 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         }
     }
 
-    private static StepMeasurement Measure(TrialSpec trial, DeviceSlot slot, string folder, CancellationToken cancel)
+    private static StepMeasurement Measure(
+        TrialSpec trial,
+        TimeSpan time,
+        DeviceSlot slot,
+        string folder,
+        CancellationToken cancel
+    )
     {
         var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var config = TrainingConfig.Parse(trial, path => path) with
         {
-            Steps = Math.Max(trial.Steps, Warmup + 1),
+            Steps = Math.Max(trial.Steps, FewestSteps),
             ReportEvery = 1,
             CheckpointEvery = int.MaxValue,
         };
@@ -67,7 +70,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             ExchangeTimeouts.Default,
             cancel
         );
-        var (steps, began, ended, written) = (0, 0L, 0L, (WrittenCheckpoint?)null);
+        var (ends, written) = (new List<long>(), (WrittenCheckpoint?)null);
         TrainingLoop.Run(
             new TrainingRun
             {
@@ -77,20 +80,17 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
                 Checkpoints = new CheckpointFolder(folder),
                 SamplesFolder = Path.Combine(folder, "samples"),
                 TrialHash = TrialHash.Of(trial),
-                Report = report =>
-                {
-                    (steps, ended) = (report.Step, Stopwatch.GetTimestamp());
-                    began = steps == Warmup ? ended : began;
-                },
+                Report = _ => ends.Add(Stopwatch.GetTimestamp()),
                 CheckpointWritten = checkpoint => written = checkpoint,
-                StopRequested = () => steps > Warmup && Stopwatch.GetElapsedTime(began) >= _duration,
+                StopRequested = () => ends.Count >= FewestSteps && Stopwatch.GetElapsedTime(ends[0]) >= time,
             },
             cancel
         );
-        var seconds = Stopwatch.GetElapsedTime(began, ended).TotalSeconds / Math.Max(1, steps - Warmup);
+        var steps = ends.Count / 2;
+        var seconds = Stopwatch.GetElapsedTime(ends[^(steps + 1)], ends[^1]).TotalSeconds / steps;
         var explanation = string.Create(
             CultureInfo.InvariantCulture,
-            $"a step takes {seconds:G3} s, measured just now over {steps - Warmup} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included"
+            $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included"
         );
         return new StepMeasurement(
             new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
