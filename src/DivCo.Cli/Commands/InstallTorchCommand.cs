@@ -2,6 +2,7 @@ using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
+using DivCo.Cluster.Options;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -10,7 +11,7 @@ namespace DivCo.Cli.Commands;
 internal static class InstallTorchCommand
 {
     private const string Pip = "pip";
-    private static readonly string[] _libtorch = ["--override-channels", "-c", "conda-forge", "libtorch=2.10=*_mkl_*"];
+    private static readonly string[] _channel = ["--override-channels", "--channel", "conda-forge"];
 
     public static readonly Option<string> Installer = new("--with")
     {
@@ -31,10 +32,11 @@ internal static class InstallTorchCommand
         else
         {
             var folder = Path.Combine(parent, installer == Pip ? Pip : "conda");
+            var build = GpuDriver.Read().Gpus.Count > 0 ? "cuda*" : "cpu"; // conda would always take CUDA's
             string[] command =
                 installer == Pip
                     ? ["python3", "-m", Pip, "install", "--upgrade", "--target", folder, "torch==2.10.0"]
-                    : [installer, "create", "-y", "-p", folder, .. _libtorch];
+                    : [installer, "create", "-y", "-p", folder, .. _channel, $"libtorch=2.10={build}_mkl_*"];
             terminal.WriteInfo(string.Join(' ', command));
             if (await ForegroundProcess.RunAsync(command[0], command[1..], cancel) != ExitCode.Ok)
             {
