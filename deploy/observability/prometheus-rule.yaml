@@ -114,7 +114,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "a trial is paused, because its checkpoints or metrics can't be written ({{ $value }} in total)"
-            runbook: "Run divco top to see the file and the error. Usually the results folder is read-only, over its quota or not mounted. Trials continue by themselves."
+            runbook: "Run divco why SWEEP to see the file and the error. Usually the results folder is read-only, over its quota or not mounted. Trials continue by themselves."
 
         # Certificates. If one is valid for less than 120 days, it's probably renewed automatically, so it only counts in the last quarter of this time.
         - alert: DivcoCertificateExpires
@@ -156,7 +156,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} more trials wait for devices than 15 minutes ago, although devices are free"
-            runbook: "Run divco top: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
+            runbook: "Run divco why SWEEP: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
         - alert: DivcoStraggler
           expr: >
             device:divco_compute_seconds:mean5m > on () group_left 1.5 * quantile(0.5, device:divco_compute_seconds:mean5m)

@@ -151,10 +151,6 @@ internal static class CommandTree
                 Arguments.SweepOrTrial,
                 Arguments.Results,
             }.WithAction(invoke, WhyCommand.RunAsync),
-            new Command(
-                "top",
-                "Show running sweeps, trials and devices. At a terminal, refreshes until Ctrl-C."
-            ).WithAction(invoke, TopCommand.RunAsync),
             new Command("logs", "Show what the servers logged about a trial, or about all trials of a sweep.")
             {
                 Arguments.SweepOrTrial,

@@ -11,10 +11,7 @@ internal static class RootHelp
     public static readonly IReadOnlyList<(string Title, string[] Commands)> Groups =
     [
         ("Start here", ["init", "run", "validate", "generate"]),
-        (
-            "Monitor and control sweeps",
-            ["list", "get", "watch", "top", "board", "stop", "resume", "extend", "add", "delete"]
-        ),
+        ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "add", "delete"]),
         ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "schema"]),

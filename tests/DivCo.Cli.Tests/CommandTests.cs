@@ -1,9 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using DivCo.Cli.Commands;
 using DivCo.Cli.Tests.Spec;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;
 
@@ -39,9 +37,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "list", "--owner", "alice", "--team", "vision" }, "demo")]
     [InlineData(new[] { "list", "--owner", "bob" }, "no sweeps")]
     [InlineData(new[] { "list", "--team", "speech" }, "no sweeps")]
-    [InlineData(new[] { "top" }, "1 sweep, 1 trial, 1 of 3 devices leased, 64 samples/s")]
-    [InlineData(new[] { "top" }, "100/200   0:50")]
-    [InlineData(new[] { "top" }, "warning: the certificate silo.crt expires in 12 days")]
+    [InlineData(new[] { "devices" }, "warning: the certificate silo.crt expires in 12 days")]
     [InlineData(new[] { "logs", "demo/0" }, "2026-11-23T12:00:00.000Z silo-0 information: line 0 trace=4bf9")]
     [InlineData(new[] { "logs", "demo" }, "demo/0 2026-11-23T12:00:00.000Z silo-0 information: line 0 trace=4bf9")]
     [InlineData(new[] { "logs", "demo/0", "-f" }, "2026-11-23T12:00:01.000Z silo-0 information: line 1 trace=4bf9")]
@@ -67,30 +63,6 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.DoesNotContain("-0.00", call.Out, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public void Top_shows_sweeps_that_train_first_and_the_newest_first_among_them()
-    {
-        Sweep[] sweeps =
-        [
-            Submitted("old", hour: 1, running: 1),
-            Submitted("waiting", hour: 4, running: 0),
-            Submitted("new", hour: 3, running: 2),
-            Submitted("ended", hour: 5, running: 0, State.Succeeded),
-        ];
-        Assert.Equal(["new", "old", "waiting"], TopCommand.FindUnfinished(sweeps).Select(sweep => sweep.Id));
-
-        static Sweep Submitted(string id, int hour, int running, State state = State.Running) =>
-            new()
-            {
-                Id = id,
-                Status = new SweepStatus
-                {
-                    State = state,
-                    SubmittedAt = Timestamp.FromDateTimeOffset(new(2026, 11, 23, hour, 0, 0, TimeSpan.Zero)),
-                    Counts = new TrialCounts { Running = running },
-                },
-            };
-    }
 
     [Theory]
     [InlineData("get", "demo")]
@@ -100,7 +72,6 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData("stop", "demo")]
     [InlineData("resume", "demo")]
     [InlineData("devices")]
-    [InlineData("top")]
     [InlineData("logs", "demo/0")]
     [InlineData("checkpoints", "list", "demo/0")]
     [InlineData("samples", "list", "demo/0")]

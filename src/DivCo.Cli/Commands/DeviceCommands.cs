@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
@@ -23,13 +22,7 @@ internal static class DeviceCommands
         var devices = answer.Devices;
         if (terminal.Json)
         {
-            terminal.WriteJson(
-                new JsonObject
-                {
-                    ["devices"] = new JsonArray([.. devices.Select(SweepJson.Message)]),
-                    ["servers"] = new JsonArray([.. answer.Servers.Select(SweepJson.Message)]),
-                }
-            );
+            terminal.WriteJson(answer);
             return ExitCode.Ok;
         }
 
@@ -40,7 +33,7 @@ internal static class DeviceCommands
                 (string[])
                     [
                         device.Id,
-                        Display.FormatUse(device),
+                        device.TrialId.Length == 0 ? "free" : device.TrialId,
                         device.Model,
                         $"{device.MemoryBytes / Gibi:0} GiB",
                         device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-",
@@ -53,6 +46,11 @@ internal static class DeviceCommands
             terminal.Out.WriteLine(
                 $"there are {classes.Count} hardware classes; all devices of a trial must have the same class, because each class computes slightly different results: {string.Join(" | ", classes)}"
             );
+        }
+
+        foreach (var warning in answer.Warnings)
+        {
+            terminal.Out.WriteLine($"warning: {warning}");
         }
 
         foreach (var build in answer.Servers.GroupBy(server => server.Build))

@@ -8,8 +8,6 @@ namespace DivCo.Cli.Output;
 /// <summary>Formats states, parameters, times and paths for the terminal.</summary>
 internal static class Display
 {
-    public static string FormatUse(Device device) => device.TrialId.Length == 0 ? "free" : device.TrialId;
-
     /// <summary>Formats a line of a log: time, server, level and text.</summary>
     public static string Format(LogLine line) =>
         $"{line.At.ToDateTimeOffset():yyyy-MM-ddTHH:mm:ss.fffZ} {line.Server} {line.Level}: {line.Text}{(line.TraceId.Length > 0 ? $" trace={line.TraceId}" : "")}";

@@ -34,7 +34,7 @@ internal static class SweepProgress
             return last;
         }
 
-        await terminal.ShowTableAsync(new Text("waiting for the sweep"), isKept: false, async (console, draw) =>
+        await terminal.ShowTableAsync(new Text("waiting for the sweep"), async (console, draw) =>
         {
             await foreach (var sweep in revisions)
             {

@@ -92,7 +92,7 @@ internal static class SweepTables
     }
 
     /// <summary>Returns whether a trial is training normally, so there is no need to show a reason for its state.</summary>
-    public static bool IsTraining(Trial trial) =>
+    private static bool IsTraining(Trial trial) =>
         trial.State is State.Running && trial.Devices.Count > 0 && trial.Waiting.Length == 0;
 
     /// <summary>Writes the results of a sweep as JSON or text. The text lists the checkpoint and the picture of the best trial only.</summary>
@@ -303,14 +303,11 @@ internal static class SweepTables
         }
 
         var console = terminal.CreateConsole();
-        console.Write(FittingTable.Create(CreateColumns(headings), cells, console.Profile.Width));
+        var columns = headings.Select((heading, i) => new Column(heading, i, IsText: i == headings.Length - 1));
+        console.Write(FittingTable.Create([.. columns], cells, console.Profile.Width));
     }
 
-    /// <summary>Creates columns from headings, the most important first. Only the text of the last column may be cut.</summary>
-    public static Column[] CreateColumns(params string[] headings) =>
-        [.. headings.Select((heading, i) => new Column(heading, i, IsText: i == headings.Length - 1))];
-
-    public static Cell StateOf(Trial trial) =>
+    private static Cell StateOf(Trial trial) =>
         new(
             Display.Format(trial.State),
             trial.State switch

@@ -81,17 +81,16 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     /// that are written directly to the streams would be erased by the next refresh.
     /// </summary>
     /// <param name="first">The first content of the table.</param>
-    /// <param name="isKept">True if the table stays on the screen at the end.</param>
     /// <param name="show">
     /// Function that updates the table. Its arguments are the console and a method that replaces the content. When the function returns, the table
     /// ends.
     /// </param>
-    public Task ShowTableAsync(IRenderable first, bool isKept, Func<IAnsiConsole, Action<IRenderable>, Task> show)
+    public Task ShowTableAsync(IRenderable first, Func<IAnsiConsole, Action<IRenderable>, Task> show)
     {
         var console = CreateConsole();
         return console
             .Live(first)
-            .AutoClear(!isKept)
+            .AutoClear(true)
             .StartAsync(async display =>
             {
                 SetTable(console);

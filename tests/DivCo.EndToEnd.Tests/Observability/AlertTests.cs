@@ -65,8 +65,8 @@ public sealed partial class AlertTests
         await Fires("DivcoCertificateExpires");
 
         // The alert fires as soon as one server has read the new certificate. The other server may need another second.
-        await Deadline.Until("divco top to warn of the certificate", async () =>
-            (await scenario.Run("top")).Output.Contains(
+        await Deadline.Until("divco devices to warn of the certificate", async () =>
+            (await scenario.Run("devices")).Output.Contains(
                 "warning: the certificate silo.crt expires in",
                 StringComparison.Ordinal
             )

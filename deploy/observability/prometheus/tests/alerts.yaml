@@ -234,7 +234,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "a trial is paused, because its checkpoints or metrics can't be written (3 in total)"
-              runbook: "Run divco top to see the file and the error. Usually the results folder is read-only, over its quota or not mounted. Trials continue by themselves."
+              runbook: "Run divco why SWEEP to see the file and the error. Usually the results folder is read-only, over its quota or not mounted. Trials continue by themselves."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m
@@ -320,7 +320,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "15 more trials wait for devices than 15 minutes ago, although devices are free"
-              runbook: "Run divco top: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
+              runbook: "Run divco why SWEEP: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[60m]))'
         eval_time: 60m
