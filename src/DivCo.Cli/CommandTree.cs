@@ -274,10 +274,6 @@ internal static class CommandTree
             {
                 CacheCommand.Clear,
             }.WithAction(invoke, CacheCommand.RunAsync),
-            new Command("completion", "Print a shell completion script. To load it: source <(divco completion bash)")
-            {
-                Arguments.Shell,
-            }.WithAction(invoke, CompletionCommand.RunAsync),
             new Command("validate", "Check a sweep file, its images and its networks, and report all errors at once.")
             {
                 Arguments.File,

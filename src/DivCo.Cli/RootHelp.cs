@@ -16,7 +16,7 @@ internal static class RootHelp
         ("Export results", ["download", "export", "checkpoints", "samples"]),
         ("Write sweep files", ["explain", "plan", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs"]),
-        ("This machine", ["install-torch", "verify", "cache", "completion"]),
+        ("This machine", ["install-torch", "verify", "cache"]),
     ];
 
     /// <summary>Maps words that users might type to the commands that they probably mean.</summary>

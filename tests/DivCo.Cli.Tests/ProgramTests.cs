@@ -98,7 +98,7 @@ public sealed class ProgramTests : IDisposable
             ["http_proxy"] = "http://127.0.0.1:9",
             ["no_proxy"] = "example.org",
         };
-        await RunAsync(AppContext.BaseDirectory, variables, "completion", "bash");
+        await RunAsync(AppContext.BaseDirectory, variables, "schema");
         Assert.True(collector.Pending());
     }
 

@@ -218,12 +218,6 @@ internal static class Arguments
         HelpName = "team",
     };
     public static readonly Option<bool> Yes = new("--yes", "-y") { Description = "Delete without confirmation" };
-    public static readonly Argument<string> Shell = Checked(
-        "shell",
-        "bash, zsh or fish",
-        shell => shell is "bash" or "zsh" or "fish",
-        "not a supported shell; use bash, zsh or fish"
-    );
 
     public static readonly Option<string?> ServerPath = new("--server-path")
     {
