@@ -88,8 +88,6 @@ internal static class CommandTree
             new Command("list", "List the sweeps of a cluster or a results folder.")
             {
                 Arguments.Tag,
-                Arguments.Owner,
-                Arguments.Team,
                 Arguments.Results,
             }.WithAction(invoke, SweepCommands.ListAsync),
             new Command("stop", "Save a checkpoint and stop a sweep or a trial.")

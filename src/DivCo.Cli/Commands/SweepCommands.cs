@@ -164,16 +164,6 @@ internal static class SweepCommands
             sweeps = [.. sweeps.Where(sweep => sweep.Spec.Tags.Contains(tag))];
         }
 
-        if (arguments.GetValue(Arguments.Owner) is { Length: > 0 } owner)
-        {
-            sweeps = [.. sweeps.Where(sweep => sweep.Status.SubmittedBy == owner)];
-        }
-
-        if (arguments.GetValue(Arguments.Team) is { Length: > 0 } team)
-        {
-            sweeps = [.. sweeps.Where(sweep => sweep.Status.Team == team)];
-        }
-
         if (terminal.Json)
         {
             terminal.WriteJson(new ListSweepsResponse { Sweeps = { sweeps } });

@@ -207,16 +207,6 @@ internal static class Arguments
         Description = "Show only sweeps with this tag in their metadata",
         HelpName = "tag",
     };
-    public static readonly Option<string?> Owner = new("--owner")
-    {
-        Description = "Show only sweeps that this user submitted",
-        HelpName = "name",
-    };
-    public static readonly Option<string?> Team = new("--team")
-    {
-        Description = "Show only sweeps of this team",
-        HelpName = "team",
-    };
     public static readonly Option<bool> Yes = new("--yes", "-y") { Description = "Delete without confirmation" };
 
     public static readonly Option<string?> ServerPath = new("--server-path")
