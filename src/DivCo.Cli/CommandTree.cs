@@ -149,9 +149,9 @@ internal static class CommandTree
                 Arguments.SweepOrTrial,
                 Arguments.Results,
             }.WithAction(invoke, WhyCommand.RunAsync),
-            new Command("logs", "Show what the servers logged about a trial, or about all trials of a sweep.")
+            new Command("logs", "Show what the servers logged about a trial.")
             {
-                Arguments.SweepOrTrial,
+                Arguments.Trial,
                 Arguments.Follow,
                 Arguments.Results,
             }.WithAction(invoke, LogsCommand.RunAsync),

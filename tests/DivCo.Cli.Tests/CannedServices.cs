@@ -77,7 +77,6 @@ internal sealed class CannedSweeps(CannedCluster cluster) : SweepService.SweepSe
                     Level = "information",
                     Text = $"line {line}",
                     TraceId = "4bf9",
-                    TrialId = "demo/0",
                 }
             );
         }

@@ -37,7 +37,6 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "list" }, "vision")]
     [InlineData(new[] { "devices" }, "warning: the certificate silo.crt expires in 12 days")]
     [InlineData(new[] { "logs", "demo/0" }, "2026-11-23T12:00:00.000Z silo-0 information: line 0 trace=4bf9")]
-    [InlineData(new[] { "logs", "demo" }, "demo/0 2026-11-23T12:00:00.000Z silo-0 information: line 0 trace=4bf9")]
     [InlineData(new[] { "logs", "demo/0", "-f" }, "2026-11-23T12:00:01.000Z silo-0 information: line 1 trace=4bf9")]
     [InlineData(new[] { "checkpoints", "list", "demo/0" }, "step-000100-e1")]
     [InlineData(new[] { "samples", "list", "demo/0" }, "step-000100.png")]

@@ -2,7 +2,6 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 
@@ -12,8 +11,7 @@ internal static class LogsCommand
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
-        var isTrial = TrialId.TryParse(id, out _);
+        var id = arguments.GetValue(Arguments.Trial)!;
         using var connection = SweepCommands.Connect(arguments);
         var request = new LogsRequest { TrialId = id, Follow = arguments.GetValue(Arguments.Follow) };
         using var call = connection.Sweeps.Logs(
@@ -28,7 +26,7 @@ internal static class LogsCommand
             }
             else
             {
-                terminal.Out.WriteLine($"{(isTrial ? "" : $"{line.TrialId} ")}{Display.Format(line)}");
+                terminal.Out.WriteLine(Display.Format(line));
             }
         }
 

@@ -77,7 +77,7 @@ internal static class Arguments
     );
     public static readonly Option<bool> Follow = new("--follow", "-f")
     {
-        Description = "Keep printing new lines until the trial or sweep has ended; Ctrl-C detaches",
+        Description = "Keep printing new lines until the trial has ended; Ctrl-C detaches",
     };
     public static readonly Option<bool> Fresh = new("--fresh")
     {

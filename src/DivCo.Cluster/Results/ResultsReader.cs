@@ -58,7 +58,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         IAsyncEnumerable<object> answers = request switch
         {
             HistoryRequest history => GetFiles(history.TrialId).ReadReports(history.AfterStep, cancel),
-            LogsRequest logs => ListIds(logs.TrialId).ToAsyncEnumerable().SelectMany(id => GetFiles(id).ReadLog()),
+            LogsRequest logs => GetFiles(logs.TrialId).ReadLog(),
             DownloadSampleRequest sample => GetFiles(sample.TrialId).ReadSample(sample, cancel),
             DownloadCheckpointRequest download => GetFiles(download.TrialId)
                 .ReadCheckpoint(download.Name, () => Task.FromResult(ListCheckpoints(download.TrialId)), cancel),
@@ -269,12 +269,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private Trial Find(string id) =>
         Read(TrialId.TryParse(id, out var trial) ? trial.Sweep : id).Status.Trials.FirstOrDefault(one => one.Id == id)
         ?? throw NotFound($"trial {id}");
-
-    /// <summary>Returns the id of a trial, or for the id of a sweep, those of all its trials.</summary>
-    private IEnumerable<TrialId> ListIds(string id) =>
-        TrialId.TryParse(id, out _)
-            ? [TrialId.Parse(Find(id).Id)]
-            : Read(id).Status.Trials.Select(trial => TrialId.Parse(trial.Id));
 
     private TrialFiles GetFiles(string trialId) => GetFiles(TrialId.Parse(Find(trialId).Id));
 

@@ -50,7 +50,6 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
         {
             foreach (var line in lines)
             {
-                line.TrialId = $"{id}";
                 yield return line;
             }
         }

@@ -122,7 +122,6 @@ public sealed class ResultsReaderTests : IDisposable
         );
         const string Logged = "2026-01-02T03:04:05.000Z north information: photos-1/0 begins\n";
         Assert.Equal(Logged, (await Call("logs", "photos-1/0")).Out);
-        Assert.Equal("photos-1/0 " + Logged, (await Call("logs", "photos-1")).Out);
     }
 
     [Fact]

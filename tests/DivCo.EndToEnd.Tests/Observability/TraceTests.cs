@@ -66,11 +66,6 @@ public sealed class TraceTests
         var logs = await scenario.Run("logs", "traced/0", "--follow");
         logs.MustSucceed();
         var lines = logs.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        var ofSweep = await scenario.Run("logs", "traced", "--follow");
-        Assert.Equal(
-            lines.Select(line => $"traced/0 {line}"),
-            ofSweep.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-        );
         Assert.Equal(lines.Select(line => line[..24]).Order(StringComparer.Ordinal), lines.Select(line => line[..24]));
         Assert.Contains(lines, line =>
             line.Contains(

@@ -227,36 +227,13 @@ internal sealed class SweepService(
         ServerCallContext context
     )
     {
-        if (TrialId.TryParse(request.TrialId, out var one))
-        {
-            var files = GetFiles(one);
-            return Follow(context, async () =>
-            {
-                var trial = await FindTrial(one);
-                await responseStream.WriteAll(files.ReadLog(), context.CancellationToken);
-                return !request.Follow || HasEnded(trial.State);
-            });
-        }
-
-        // If the request has the id of a sweep, send the logs of all its trials. Each pass reads the logs of trials that haven't ended. The
-        // last pass reads all logs again, because servers may log something after a trial has ended.
-        var (id, seen) = (RequireValidId(request.TrialId), 0ul);
-        var (logs, live) = (new Dictionary<TrialId, TrialFiles>(), new HashSet<TrialId>());
+        var id = Parse(request.TrialId);
+        var files = GetFiles(id);
         return Follow(context, async () =>
         {
-            var sweep = await GetCoordinator(id).Get(withTrials: true, changedAfter: seen)
-                ?? throw ApiErrors.NotFound(id);
-            (seen, var hasEnded) = (sweep.Status.Revision, HasEnded(sweep.Status.State));
-            live.UnionWith(sweep.Status.Trials.Select(trial => Parse(trial.Id)));
-            live.UnionWith(hasEnded ? logs.Keys : []);
-            foreach (var trial in live.OrderBy(trial => trial.Index))
-            {
-                logs.TryAdd(trial, GetFiles(trial));
-                await responseStream.WriteAll(logs[trial].ReadLog(), context.CancellationToken);
-            }
-
-            live.ExceptWith(sweep.Status.Trials.Where(trial => HasEnded(trial.State)).Select(trial => Parse(trial.Id)));
-            return !request.Follow || hasEnded;
+            var trial = await FindTrial(id);
+            await responseStream.WriteAll(files.ReadLog(), context.CancellationToken);
+            return !request.Follow || HasEnded(trial.State);
         });
     }
 
