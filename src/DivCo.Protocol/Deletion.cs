@@ -103,7 +103,7 @@ public static partial class Deletion
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
               | trials (/\d+ (/replaced-e\d+)? (
-                    /(metrics\.jsonl | parameters\.json) (\.next)?
+                    /metrics\.jsonl (\.next)?
                   | /deleted
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png (\.tmp)?)?

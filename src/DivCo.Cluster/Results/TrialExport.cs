@@ -1,4 +1,3 @@
-using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -39,7 +38,6 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             return;
         }
 
-        await WriteParameters(trial);
         await NoticeStartOver();
         if (_scalars is null)
         {
@@ -148,24 +146,6 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         }
 
         await (_pictures?.Flush() ?? Task.CompletedTask);
-    }
-
-    /// <summary>Writes the trial's hyperparameters to parameters.json, next to its metrics.</summary>
-    private async Task WriteParameters(Trial trial)
-    {
-        var path = Path.Combine(Path.GetDirectoryName(folders.Metrics)!, "parameters.json");
-        if (!File.Exists(path))
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            await File.WriteAllTextAsync(
-                path,
-                JsonSerializer.Serialize(
-                    trial
-                        .Parameters.OrderBy(drawn => drawn.Key, StringComparer.Ordinal)
-                        .ToDictionary(drawn => drawn.Key, drawn => ToObject(drawn.Value))
-                ) + "\n"
-            );
-        }
     }
 
     /// <summary>Converts a parameter value to a number, string or bool. Null for any other kind.</summary>

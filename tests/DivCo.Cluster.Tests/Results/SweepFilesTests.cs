@@ -55,13 +55,6 @@ public sealed class SweepFilesTests : IDisposable
             await File.ReadAllTextAsync(Path.Combine(root, "sweep.json"), TestContext.Current.CancellationToken)
         );
         Assert.Equal(sweep, read);
-        Assert.Equal(
-            "{\"tau\":0.5}\n",
-            await File.ReadAllTextAsync(
-                Path.Combine(root, "trials", "0", "parameters.json"),
-                TestContext.Current.CancellationToken
-            )
-        );
 
         await using var parquet = await ParquetReader.CreateAsync(
             Path.Combine(root, "history.parquet"),
