@@ -244,7 +244,6 @@ internal static class CommandTree
                 VerifyArguments.Kill,
                 VerifyArguments.Processes,
                 VerifyArguments.Results,
-                VerifyArguments.Keep,
                 Arguments.ServerPath,
             }.WithAction(invoke, VerifyCommand.RunAsync),
             new Command(

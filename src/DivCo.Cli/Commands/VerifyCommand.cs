@@ -53,10 +53,7 @@ internal static class VerifyCommand
             cancel
         );
         var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps);
-        using var folder = new VerificationFolder(
-            arguments.GetValue(VerifyArguments.Results),
-            arguments.GetValue(VerifyArguments.Keep)
-        );
+        using var folder = new VerificationFolder(arguments.GetValue(VerifyArguments.Results));
 
         // 2. Train one run after the other, because parallel runs would slow each other down.
         var results = new List<VerifiedRun>();

@@ -131,7 +131,7 @@ internal sealed class VerificationRun(
     }
 
     private CommandException Failed(string reason) =>
-        new(ExitCode.Failed, $"{plan} failed: {reason}; to keep the logs, add --keep");
+        new(ExitCode.Failed, $"{plan} failed: {reason}; to keep the logs, add --results FOLDER");
 }
 
 /// <param name="Step">Last step, which is also the step of the checkpoint.</param>
@@ -153,16 +153,14 @@ internal static class RunComparison
 }
 
 /// <summary>
-/// The folder with the results of <c>divco verify</c>. A temporary folder is deleted at the end, unless the user wants to keep it.
+/// The folder with the results of <c>divco verify</c>. A temporary folder is deleted at the end.
 /// </summary>
 internal sealed class VerificationFolder : IDisposable
 {
-    private readonly bool _temporary;
-
     /// <exception cref="CommandException">The folder isn't empty. Runs in such a folder would continue the trials of an earlier check.</exception>
-    public VerificationFolder(string? results, bool keep)
+    public VerificationFolder(string? results)
     {
-        (_temporary, Kept) = (results is null && !keep, results is not null || keep);
+        Kept = results is not null;
         Path = results is null
             ? Directory.CreateTempSubdirectory("divco-verify-").FullName
             : System.IO.Path.GetFullPath(results);
@@ -181,7 +179,7 @@ internal sealed class VerificationFolder : IDisposable
 
     public void Dispose()
     {
-        if (_temporary)
+        if (!Kept)
         {
             Deletion.Delete(new WorkingFolder(Path));
         }

@@ -141,11 +141,6 @@ internal static class VerifyArguments
         HelpName = "folder",
     };
 
-    public static readonly Option<bool> Keep = new("--keep")
-    {
-        Description = "Keep the temporary folder and print its path",
-    };
-
     public static Option<int[]?> Counts(string name, string description) =>
         new(name)
         {
