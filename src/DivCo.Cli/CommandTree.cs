@@ -284,7 +284,6 @@ internal static class CommandTree
                 Arguments.File,
                 PlanCommand.Devices,
                 Arguments.Workers,
-                Arguments.Results,
             }.WithAction(invoke, PlanCommand.RunAsync),
             new Command("explain", "Explain a field of a sweep file: its purpose, allowed values and default.")
             {

@@ -54,7 +54,7 @@ public sealed class PlanTests : IDisposable
         Assert.Equal(8192L * 103 * 32 * 32 * 513 * 4, gpu - state);
 
         Write("model.width: {values: [1024]}", trial: Huge);
-        var plan = await Divco.RunAsync("plan", Sweep, "--results", _folder, "--server", "http://127.0.0.1:1");
+        var plan = await Divco.RunAsync("plan", Sweep);
         Assert.Equal(1, plan.Code);
         Assert.Mentions(plan.Error, "GiB", "trial.batch_size");
     }
@@ -67,16 +67,7 @@ public sealed class PlanTests : IDisposable
             maxTrials: 1000,
             "batch_size: 4, model: {width: 4}, steps: 3"
         );
-        var call = await Divco.RunAsync(
-            "plan",
-            Sweep,
-            "--results",
-            _folder,
-            "--server",
-            "http://127.0.0.1:1",
-            "--output",
-            "json"
-        );
+        var call = await Divco.RunAsync("plan", Sweep, "--output", "json");
         Assert.Equal((0, ""), (call.Code, call.Error));
         var plan = JsonNode.Parse(call.LastLine)!;
         Assert.Equal(Environment.ProcessorCount, (int)plan["devices"]!);

@@ -1,68 +1,11 @@
 using System.Globalization;
-using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Output;
 
 /// <summary>Time of one training step on one device, with an explanation of where that number comes from.</summary>
-internal sealed record TrialCost(double StepSeconds, string Explanation)
-{
-    /// <summary>Fields that affect the training, but hardly the time of a step.</summary>
-    private static readonly string[] _free =
-    [
-        "seed",
-        "steps",
-        "tau",
-        "radius",
-        "lambda_",
-        "optimizer.",
-        "report_every",
-        "checkpoint.",
-        "feature_norm",
-        "contrastive_reduction",
-        "adversarial",
-    ];
-
-    /// <summary>Returns whether the training steps of two sweeps take about the same time.</summary>
-    public static bool IsSimilar(SweepSpec one, SweepSpec other) =>
-        ParameterPath
-            .All.Where(path => !_free.Any(free => path.StartsWith(free, StringComparison.Ordinal)))
-            .All(path =>
-                !one.Parameters.ContainsKey(path)
-                && !other.Parameters.ContainsKey(path)
-                && Equals(ParameterPath.Get(one.Trial, path), ParameterPath.Get(other.Trial, path))
-            );
-
-    /// <summary>
-    /// Returns the median step time of the trials that succeeded without a pause or reused steps. Null if the sweep has no such
-    /// trials.
-    /// </summary>
-    public static TrialCost? FromTrials(Sweep sweep, IEnumerable<Trial> trials)
-    {
-        var seconds = trials
-            .Where(trial =>
-                trial is { State: State.Succeeded, StartedAt: not null, EndedAt: not null, Steps: > 0 }
-                && trial is { Reused: null, Runs: <= 1 }
-            )
-            .Select(trial =>
-                (trial.EndedAt.ToDateTimeOffset() - trial.StartedAt.ToDateTimeOffset()).TotalSeconds
-                * sweep.Spec.Resources.Workers
-                / trial.Steps
-            )
-            .Order()
-            .ToList();
-        return seconds.Count == 0
-            ? null
-            : new TrialCost(
-                seconds[seconds.Count / 2],
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"a step takes {seconds[seconds.Count / 2]:G3} s on one device, measured over {Display.Count(seconds.Count, "trial")} of {sweep.Id}; evaluations are included"
-                )
-            );
-    }
-}
+internal sealed record TrialCost(double StepSeconds, string Explanation);
 
 /// <summary>Estimated cost of a sweep.</summary>
 /// <param name="MaxConcurrent">Number of trials that train at the same time.</param>

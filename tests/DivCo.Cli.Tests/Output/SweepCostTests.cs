@@ -1,7 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Output;
 
@@ -46,36 +45,6 @@ public sealed class SweepCostTests
         cost = SweepCost.Estimate(spec, devices: 16, _cost);
         Assert.Equal(180, cost.Wall.TotalSeconds, 1e-6);
         Assert.Mentions(cost.Explanations[2], "limits.max_hours", "0.05 h");
-    }
-
-    [Fact]
-    public void The_cost_comes_from_trials_whose_steps_take_equally_long()
-    {
-        var (one, other) = (Spec(10, 1, 1), Spec(50, 4, 1));
-        (other.Trial.Optimizer.Lr, other.Trial.Steps, other.Trial.Tau) = (1e-3, 5000, 0.2);
-        Assert.True(TrialCost.IsSimilar(one, other));
-        other.Trial.Model.Width = 256;
-        Assert.False(TrialCost.IsSimilar(one, other));
-
-        var start = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
-        Trial[] trials =
-        [
-            .. new[] { 100, 300, 200 }.Select(seconds => new Trial
-            {
-                State = State.Succeeded,
-                Steps = 100,
-                StartedAt = start.ToTimestamp(),
-                EndedAt = start.AddSeconds(seconds).ToTimestamp(),
-            }),
-        ];
-        var paused = trials[0].Clone();
-        (paused.Runs, paused.EndedAt) = (2, start.AddHours(1).ToTimestamp());
-        var cost = TrialCost.FromTrials(
-            new Sweep { Id = "before", Spec = one },
-            [.. trials, paused, new Trial { State = State.Failed, Steps = 100 }]
-        );
-        Assert.Equal(2.0, cost!.StepSeconds);
-        Assert.Mentions(cost.Explanation, "2 s", "3 trials", "before");
     }
 
     private static SweepSpec Spec(int trials, int concurrent, int workers) =>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -11,11 +10,10 @@ using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
-using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco plan</c>: estimates the cost of a sweep. Uses the speed of similar trials that were trained earlier, or trains a few steps now.</summary>
+/// <summary><c>divco plan</c>: estimates the cost of a sweep. Trains a few steps to measure their speed.</summary>
 internal static class PlanCommand
 {
     public static readonly Option<int> Devices = Arguments.Count(
@@ -49,13 +47,12 @@ internal static class PlanCommand
             );
         }
 
-        var recorded = await FindRecordedCostAsync(spec, arguments, cancel);
         var measured = await MeasureAsync(spec, seconds: 5, terminal, cancel);
-        if ((recorded ?? measured?.Cost) is not { } cost)
+        if (measured?.Cost is not { } cost)
         {
             throw new CommandException(
                 ExitCode.Failed,
-                "can't estimate the cost: no similar trial was trained before, and this machine can't train one; see the errors above"
+                "can't estimate the cost: this machine can't train a trial; see the errors above"
             );
         }
 
@@ -116,46 +113,6 @@ internal static class PlanCommand
             """
         );
         terminal.Out.WriteLine(string.Join('\n', [table, .. plan.Explanations, .. advice.Select(one => $"{one}")]));
-    }
-
-    /// <summary>
-    /// Returns the time of a step in earlier trials that are similar to those of this sweep. Uses the newest sweep with such trials. Null if there is
-    /// none, or if no server answers.
-    /// </summary>
-    private static async Task<TrialCost?> FindRecordedCostAsync(
-        SweepSpec spec,
-        ParseResult arguments,
-        CancellationToken cancel
-    )
-    {
-        try
-        {
-            using var connection = SweepCommands.Connect(arguments);
-            foreach (
-                var sweep in (await connection.ListSweepsAsync(cancel))
-                    .Where(sweep => TrialCost.IsSimilar(spec, sweep.Spec))
-                    .OrderByDescending(sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset())
-            )
-            {
-                var trials = (
-                    await connection.Sweeps.ListTrialsAsync(
-                        new ListTrialsRequest { SweepId = sweep.Id },
-                        ClusterConnection.WithDeadline(cancel)
-                    )
-                ).Trials;
-                if (TrialCost.FromTrials(sweep, trials) is { } cost)
-                {
-                    return cost;
-                }
-            }
-        }
-        catch (Exception e)
-            when (!cancel.IsCancellationRequested && e is RpcException or CommandException { Code: ExitCode.NotFound })
-        {
-            // No server answers, or the results folder doesn't exist yet. The caller then uses the measurement on this machine.
-        }
-
-        return null;
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
