@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.Board;
@@ -8,69 +7,28 @@ namespace DivCo.Board;
 /// <summary>
 /// Calls the cluster's API for the pages. Each call contains the token of the logged-in user, so the pages can only do what this user may do.
 /// </summary>
-internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
+internal sealed class Api(HttpContext call) : ClusterApi(() => GetInvoker(call), call.RequestAborted)
 {
     /// <summary>Maximum number of trials on a page. If a sweep has more trials, the page shows only the best ones.</summary>
     public const int MaxTrials = SweepLimits.MaxTrials;
 
-    private const int PageSize = 1000,
-        MaxPages = 100;
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
-
-    /// <summary>Time limit for a call that adds trials. The server checks their images and networks before it answers.</summary>
-    private static readonly TimeSpan _checkTimeout = TimeSpan.FromMinutes(2);
+    private const int PageSize = 1000;
 
     /// <summary>Creates the API for a request. ASP.NET calls this method for endpoints that have an <see cref="Api"/> as parameter.</summary>
-    public static ValueTask<Api?> BindAsync(HttpContext call) =>
-        new(
-            new Api(
-                () => call.GetEndpoint()!.Metadata.GetRequiredMetadata<Func<HttpContext, CallInvoker>>()(call),
-                call.RequestAborted
-            )
-        );
-
-    public async Task<IReadOnlyList<Sweep>> ListSweeps()
-    {
-        List<Sweep> sweeps = [];
-        var request = new ListSweepsRequest { PageSize = PageSize };
-        for (var page = 0; page < MaxPages; page++)
-        {
-            var answer = await SweepCalls.ListAsync(request, WithDeadline());
-            sweeps.AddRange(answer.Sweeps);
-            if (answer.NextPageToken == "")
-            {
-                break;
-            }
-
-            request.PageToken = answer.NextPageToken;
-        }
-
-        return sweeps;
-    }
-
-    /// <summary>Returns a sweep without its trials.</summary>
-    public async Task<Sweep> GetSweep(string id)
-    {
-        var sweep = await SweepCalls.GetAsync(new GetSweepRequest { Id = id, WithoutTrials = true }, WithDeadline());
-        sweep.Status.Trials.Clear();
-        return sweep;
-    }
+    public static ValueTask<Api?> BindAsync(HttpContext call) => new(new Api(call));
 
     /// <summary>Returns the best trials, best first. Trials without a rank, such as failed ones, are left out.</summary>
-    public async Task<IReadOnlyList<Trial>> GetBestTrials(string sweep, int count) =>
-        [
-            .. (
-                await SweepCalls.ListTrialsAsync(
-                    new ListTrialsRequest
-                    {
-                        SweepId = sweep,
-                        PageSize = count,
-                        OrderBy = "value",
-                    },
-                    WithDeadline()
-                )
-            ).Trials.Where(trial => trial.HasRank && !trial.Deleted),
-        ];
+    public async Task<IReadOnlyList<Trial>> GetBestTrials(string sweep, int count)
+    {
+        var request = new ListTrialsRequest
+        {
+            SweepId = sweep,
+            PageSize = count,
+            OrderBy = "value",
+        };
+        var answer = await Sweeps.ListTrialsAsync(request, Deadline);
+        return [.. answer.Trials.Where(trial => trial.HasRank && !trial.Deleted)];
+    }
 
     /// <summary>
     /// Returns the trials that explain why a sweep failed or has no ranked trial: those that failed or collapsed. Empty if the sweep has no such
@@ -89,7 +47,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
             return [];
         }
 
-        var answer = await SweepCalls.ListTrialsAsync(request, WithDeadline());
+        var answer = await Sweeps.ListTrialsAsync(request, Deadline);
         return [.. answer.Trials.Where(trial => trial.State == State.Failed || trial.Collapse is not null)];
     }
 
@@ -112,7 +70,7 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         var revision = after;
         do
         {
-            var answer = await SweepCalls.ListTrialsAsync(request, WithDeadline());
+            var answer = await Sweeps.ListTrialsAsync(request, Deadline);
             trials.AddRange(answer.Trials);
             // Use the revision of the first answer. If a trial changes before the last answer, the next call of this method then returns it again.
             revision = request.PageToken == "" ? answer.Revision : revision;
@@ -121,21 +79,15 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         return (trials, revision);
     }
 
-    public async Task<Trial> GetTrial(string id) =>
-        await SweepCalls.GetTrialAsync(new GetTrialRequest { Id = id }, WithDeadline());
-
     /// <summary>
     /// Returns a trial's reports after a step, sorted by step. There may be two reports of the same step, because the metrics of a checkpoint arrive
     /// later than its losses. This method merges them.
     /// </summary>
     public async Task<IReadOnlyList<MetricsReport>> GetHistory(string trial, int afterStep = 0)
     {
-        using var call = SweepCalls.History(
-            new HistoryRequest { TrialId = trial, AfterStep = afterStep },
-            WithDeadline()
-        );
+        using var history = Sweeps.History(new HistoryRequest { TrialId = trial, AfterStep = afterStep }, Deadline);
         SortedDictionary<int, MetricsReport> reports = [];
-        await foreach (var report in call.ResponseStream.ReadAllAsync(aborted))
+        await foreach (var report in history.ResponseStream.ReadAllAsync())
         {
             if (!reports.TryAdd(report.Step, report))
             {
@@ -146,22 +98,19 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
         return [.. reports.Values];
     }
 
-    public async Task<IReadOnlyList<Checkpoint>> ListCheckpoints(string trial) =>
-        (await CheckpointCalls.ListAsync(new ListCheckpointsRequest { TrialId = trial }, WithDeadline())).Checkpoints;
-
     public async Task<IReadOnlyList<Sample>> ListSamples(string trial) =>
-        (await CheckpointCalls.ListSamplesAsync(new ListSamplesRequest { TrialId = trial }, WithDeadline())).Samples;
+        (await Checkpoints.ListSamplesAsync(new ListSamplesRequest { TrialId = trial }, Deadline)).Samples;
 
     /// <param name="name">Name of the picture. Empty for the latest picture.</param>
     public AsyncServerStreamingCall<FileChunk> DownloadSample(string trial, string name, bool isSmall) =>
-        CheckpointCalls.DownloadSample(
+        Checkpoints.DownloadSample(
             new DownloadSampleRequest
             {
                 TrialId = trial,
                 Name = name,
                 Small = isSmall,
             },
-            WithDeadline()
+            Deadline
         );
 
     /// <summary>
@@ -169,69 +118,22 @@ internal sealed class Api(Func<CallInvoker> calls, CancellationToken aborted)
     /// request, the download ends too.
     /// </summary>
     public AsyncServerStreamingCall<FileChunk> DownloadCheckpoint(string trial, string name) =>
-        CheckpointCalls.Download(
+        Checkpoints.Download(
             new DownloadCheckpointRequest { TrialId = trial, Name = name },
-            new CallOptions(cancellationToken: aborted)
+            new CallOptions(cancellationToken: CancellationToken.None)
         );
-
-    public AsyncServerStreamingCall<LogLine> Log(string trial) =>
-        SweepCalls.Logs(new LogsRequest { TrialId = trial }, WithDeadline());
 
     /// <param name="id">Id of a sweep or a trial.</param>
-    public async Task Stop(string id) => await SweepCalls.StopAsync(new StopRequest { Id = id }, WithDeadline());
+    public async Task Resume(string id) => await Sweeps.ResumeAsync(new ResumeRequest { Id = id }, Deadline);
 
-    /// <param name="id">Id of a sweep or a trial.</param>
-    public async Task Resume(string id) => await SweepCalls.ResumeAsync(new ResumeRequest { Id = id }, WithDeadline());
-
-    public async Task Extend(string sweep, int moreTrials) =>
-        await SweepCalls.ExtendAsync(
-            new ExtendRequest { Id = sweep, MoreTrials = moreTrials },
-            WithDeadline(_checkTimeout)
-        );
-
-    /// <param name="parameters">Values by field path, such as <c>tau</c>. The search chooses all other settings.</param>
-    public async Task Add(string sweep, IEnumerable<KeyValuePair<string, Value>> parameters, int seeds) =>
-        await SweepCalls.AddTrialsAsync(
-            new AddTrialsRequest
-            {
-                Id = sweep,
-                Parameters = { parameters.ToDictionary() },
-                Seeds = seeds,
-            },
-            WithDeadline(_checkTimeout)
-        );
-
-    /// <summary>
-    /// Returns whether the user may change a sweep. If not, the pages hide the buttons that change it. Older servers can't answer this question, so
-    /// the buttons are then shown. That's safe, because servers check every change anyway.
-    /// </summary>
+    /// <summary>Returns whether the user may change a sweep. If not, the pages hide the buttons that change it.</summary>
     public async Task<bool> MayChange(Sweep sweep)
     {
-        try
-        {
-            var access = await ClusterCalls.GetAccessAsync(new GetAccessRequest(), WithDeadline());
-            return System.Enum.TryParse<AccessRole>(access.Role, ignoreCase: true, out var role)
-                && (
-                    role == AccessRole.Operator
-                    || role == AccessRole.Submitter && access.Name == sweep.Status.SubmittedBy
-                );
-        }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-        {
-            return true;
-        }
+        var access = await Cluster.GetAccessAsync(new GetAccessRequest(), Deadline);
+        return access.Role == "operator" || (access.Role == "submitter" && access.Name == sweep.Status.SubmittedBy);
     }
 
-    public async Task<IReadOnlyList<Device>> ListDevices() =>
-        (await ClusterCalls.ListDevicesAsync(new ListDevicesRequest(), WithDeadline())).Devices;
-
-    // Don't create these clients in the constructor. It runs before Routes.Guard has identified the user, and before Guard can turn exceptions into pages.
-    private SweepService.SweepServiceClient SweepCalls => new(calls());
-
-    private CheckpointService.CheckpointServiceClient CheckpointCalls => new(calls());
-
-    private ClusterService.ClusterServiceClient ClusterCalls => new(calls());
-
-    private CallOptions WithDeadline(TimeSpan? timeout = null) =>
-        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + (timeout ?? _timeout), cancellationToken: aborted);
+    // Don't call this in the constructor. It runs before Routes.Guard has identified the user, and before Guard can turn exceptions into pages.
+    private static CallInvoker GetInvoker(HttpContext call) =>
+        call.GetEndpoint()!.Metadata.GetRequiredMetadata<Func<HttpContext, CallInvoker>>()(call);
 }

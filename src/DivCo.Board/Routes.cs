@@ -44,11 +44,11 @@ public static class Routes
             )
         );
         board.MapGet("devices", async (HttpContext call, Api cluster) =>
-            await Html.Page<DevicesPage>(call, new { Devices = await cluster.ListDevices() })
+            await Html.Page<DevicesPage>(call, new { (await cluster.ListDevices()).Devices })
         );
         board.MapGet("devices/live", (HttpContext call, Api cluster) =>
             Live.Stream(call, async () =>
-                [await Live.RenderPart<DeviceList>(call, "devices", new { Devices = await cluster.ListDevices() })]
+                [await Live.RenderPart<DeviceList>(call, "devices", new { (await cluster.ListDevices()).Devices })]
             )
         );
         board.MapGet("compare", Comparison.Page);
@@ -63,8 +63,8 @@ public static class Routes
         sweep.MapGet("curves", SweepEndpoints.Curves);
         sweep.MapPost("extend", SweepEndpoints.Extend);
         sweep.MapPost("add", SweepEndpoints.Add);
-        sweep.MapPost("stop", (Api cluster, string id) => RunAction(cluster.Stop, id));
-        sweep.MapPost("resume", (Api cluster, string id) => RunAction(cluster.Resume, id));
+        sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.Stop(id)));
+        sweep.MapPost("resume", (Api cluster, string id) => Act(id, cluster.Resume(id)));
 
         var trial = sweep.MapGroup("{trial:int}");
         trial.MapGet("", TrialEndpoints.Page);
@@ -73,17 +73,18 @@ public static class Routes
         trial.MapGet("samples/{step}", TrialEndpoints.Sample);
         trial.MapGet("checkpoints/{name}.zip", TrialEndpoints.Checkpoint);
         trial.MapGet("log", TrialEndpoints.Log);
-        trial.MapPost("stop", (Api cluster, string id, int trial) => RunAction(cluster.Stop, $"{id}/{trial}"));
-        trial.MapPost("resume", (Api cluster, string id, int trial) => RunAction(cluster.Resume, $"{id}/{trial}"));
+        trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.Stop($"{id}/{trial}")));
+        trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));
     }
 
     internal static DateTimeOffset Now => TimeProvider.System.GetUtcNow();
 
-    /// <summary>Changes a sweep or trial, then sends the browser back to its page.</summary>
-    internal static async Task<IResult> RunAction(Func<string, Task> action, string id)
+    /// <summary>Waits until a sweep or trial is changed, then sends the browser back to its page.</summary>
+    /// <param name="page">The sweep's id or the trial's index.</param>
+    internal static async Task<IResult> Act(object page, Task change)
     {
-        await action(id);
-        return Results.Redirect($"../{id.Split('/')[^1]}");
+        await change;
+        return Results.Redirect($"../{page}");
     }
 
     /// <exception cref="RpcException">The request has no valid form.</exception>

@@ -81,7 +81,8 @@ internal static class SweepEndpoints
     public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
     {
         var more = ParseInteger((await Routes.ReadForm(call))["--trials"], "--trials");
-        return await Routes.RunAction(sweep => cluster.Extend(sweep, more), id);
+        var request = new ExtendRequest { Id = id, MoreTrials = more };
+        return await Routes.Act(id, cluster.Sweeps.ExtendAsync(request, cluster.CheckDeadline).ResponseAsync);
     }
 
     /// <summary>Adds a trial with the values from the form. The search chooses the settings that the user left empty.</summary>
@@ -92,15 +93,9 @@ internal static class SweepEndpoints
             .Where(field => !string.IsNullOrWhiteSpace(field.Value))
             .ToDictionary(field => field.Key, field => $"{field.Value}".Trim());
         var seeds = given.Remove(Seeds, out var count) ? ParseInteger(count, Seeds) : 1;
-        return await Routes.RunAction(
-            sweep =>
-                cluster.Add(
-                    sweep,
-                    given.Select(field => KeyValuePair.Create(field.Key, ParameterPath.ParseValue(field.Value))),
-                    seeds
-                ),
-            id
-        );
+        var request = new AddTrialsRequest { Id = id, Seeds = seeds };
+        request.Parameters.Add(given.ToDictionary(field => field.Key, field => ParameterPath.ParseValue(field.Value)));
+        return await Routes.Act(id, cluster.Sweeps.AddTrialsAsync(request, cluster.CheckDeadline).ResponseAsync);
     }
 
     /// <summary>Returns the data of all trials, for the table and the charts.</summary>

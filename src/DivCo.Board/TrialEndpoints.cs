@@ -166,7 +166,7 @@ internal static class TrialEndpoints
 
     public static async Task Log(HttpContext call, Api cluster, string id, int trial)
     {
-        using var log = cluster.Log($"{id}/{trial}");
+        using var log = cluster.Sweeps.Logs(new LogsRequest { TrialId = $"{id}/{trial}" }, cluster.Deadline);
         call.Response.ContentType = "text/plain; charset=utf-8";
         await foreach (var line in log.ResponseStream.ReadAllAsync(call.RequestAborted))
         {

@@ -24,7 +24,7 @@ public sealed class FolderOrderTests
             "Rules",
         ],
         ["DivCo.Cluster"] = ["Server", "Commands", "Sweeps", "Results", "Trials", "Devices", "Options", "", "Storage"],
-        ["DivCo.Cli"] = ["", "Commands", "Verification", "LocalCluster Spec", "Connection Options", "Output"],
+        ["DivCo.Cli"] = ["", "Commands", "Verification", "LocalCluster Spec", "Connection", "Options", "Output"],
         ["DivCo.Board"] = ["", "Pages"],
     };
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -73,7 +72,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         var id = $"bench-{_rounds++}";
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         var stamps = TimeReportsAsync(Path.Combine(folder.Path, id, "trials", "0", "metrics.jsonl"), ended.Token);
-        using var connection = new ClusterConnection(servers.Addresses[0], Credentials.None);
+        using var connection = servers.Connect(cancel);
         await new ExclusiveSweep(connection, servers, id, terminal).StartAsync(spec, cancel, fresh: true);
         Sweep? last = null;
         await foreach (var sweep in servers.FollowAsync(id, cancel))

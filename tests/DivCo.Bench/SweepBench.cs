@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Protocol.V1;
@@ -54,11 +53,11 @@ internal static class SweepBench
         };
         await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
         servers.MayBeKilled = true;
-        using (var connection = new ClusterConnection(servers.Addresses[0], Credentials.None))
+        using (var connection = servers.Connect(cancel))
         {
             await connection.Sweeps.SubmitAsync(
                 new SubmitRequest { Id = Id, Spec = Spec(trials, slots, steps, steps / reports) },
-                ClusterConnection.WithDeadline(cancel)
+                connection.Deadline
             );
         }
 
@@ -167,18 +166,10 @@ internal static class SweepBench
     /// <summary>Null if no server answers.</summary>
     private static async Task<Sweep?> GetSweepAsync(ServerGroup servers, CancellationToken cancel)
     {
-        if (servers.Addresses is not [var address, ..])
-        {
-            return null;
-        }
-
         try
         {
-            using var connection = new ClusterConnection(address, Credentials.None);
-            return await connection.Sweeps.GetAsync(
-                new GetSweepRequest { Id = Id, WithoutTrials = true },
-                ClusterConnection.WithDeadline(cancel)
-            );
+            using var connection = servers.Connect(cancel);
+            return await connection.GetSweep(Id);
         }
         catch (RpcException) when (!cancel.IsCancellationRequested)
         {

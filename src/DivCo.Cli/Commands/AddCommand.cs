@@ -97,10 +97,10 @@ internal static class AddCommand
             request.Parameters[given[..sign]] = ParameterPath.ParseValue(given[(sign + 1)..]);
         }
 
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         await SendFilesAsync(connection, request, terminal, cancel);
         return SweepCommands.WriteState(
-            await connection.Sweeps.AddTrialsAsync(request, ClusterConnection.WithCheckDeadline(cancel)),
+            await connection.Sweeps.AddTrialsAsync(request, connection.CheckDeadline),
             terminal
         );
     }
@@ -123,16 +123,8 @@ internal static class AddCommand
         }
 
         files.ForEach(file => file.Value.StringValue = Path.GetFullPath(file.Value.StringValue));
-        var sweep = await connection.Sweeps.GetAsync(
-            new() { Id = request.Id, WithoutTrials = true },
-            ClusterConnection.WithDeadline(cancel)
-        );
-        var from = request.HasFrom
-            ? await connection.Sweeps.GetTrialAsync(
-                new() { Id = $"{request.Id}/{request.From}" },
-                ClusterConnection.WithDeadline(cancel)
-            )
-            : null;
+        var sweep = await connection.GetSweep(request.Id);
+        var from = request.HasFrom ? await connection.GetTrial($"{request.Id}/{request.From}") : null;
         var spec = from is null
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);

@@ -16,7 +16,7 @@ internal static class BoardCommand
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         if (connection.Folder is { } folder)
         {
             terminal.WriteInfo(
@@ -30,7 +30,7 @@ internal static class BoardCommand
         if (connection.Address.IsLoopback && !hasOwnAddress)
         {
             // Check that the server answers and allows access. If not, this call fails with a clear message.
-            await connection.Cluster.ListDevicesAsync(new(), ClusterConnection.WithDeadline(cancel));
+            await connection.ListDevices();
             if (IsOutputAFile(terminal))
             {
                 terminal.WriteInfo($"{connection.Address}");

@@ -30,14 +30,19 @@ internal static class DeleteCommand
             throw new CommandException(ExitCode.Usage, $"--keep-top needs a sweep, such as {trial.Sweep}, not a trial");
         }
 
-        using var connection = SweepCommands.Connect(arguments);
-        var sweep = await connection.Sweeps.GetAsync(
-            new GetSweepRequest { Id = isTrial ? trial.Sweep : id },
-            ClusterConnection.WithDeadline(cancel)
-        );
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var (sweep, named) = await connection.GetSweepOrTrial(id);
+        if (named?.State.HasEnded() == false)
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{id} is {Display.Format(named.State)}; stop it first, then delete it"
+            );
+        }
+
         if (isTrial || keep > 0)
         {
-            var trials = isTrial ? [FindEnded(sweep, id)] : SelectAllButBest(sweep, keep);
+            var trials = named is not null ? [named] : SelectAllButBest(sweep, keep);
             return await DeleteTrialsAsync(connection, sweep, trials, arguments, terminal, cancel);
         }
 
@@ -63,17 +68,6 @@ internal static class DeleteCommand
                 .Skip(keep)
                 .OrderBy(trial => TrialId.Parse(trial.Id).Index),
         ];
-
-    private static Trial FindEnded(Sweep sweep, string id) =>
-        sweep.Status.Trials.FirstOrDefault(trial => trial.Id == id) switch
-        {
-            null => throw new CommandException(ExitCode.NotFound, $"there is no trial {id}"),
-            var trial when trial.State.HasEnded() => trial,
-            var trial => throw new CommandException(
-                ExitCode.Failed,
-                $"{id} is {Display.Format(trial.State)}; stop it first, then delete it"
-            ),
-        };
 
     private static async Task<ExitCode> DeleteTrialsAsync(
         ClusterConnection connection,
@@ -125,9 +119,9 @@ internal static class DeleteCommand
                     OnlyCheckpoints = onlyCheckpoints,
                     DryRun = isDryRun,
                 };
-                var answer = connection.IsFolder
+                var answer = connection.Folder is not null
                     ? new SweepFolder(sweep.Status.Results).DeleteTrials(request)
-                    : await connection.Sweeps.DeleteTrialsAsync(request, ClusterConnection.WithDeadline(cancel));
+                    : await connection.Sweeps.DeleteTrialsAsync(request, connection.Deadline);
                 sum.Bytes += answer.Bytes;
                 sum.KeptFiles.AddRange(answer.KeptFiles);
             }
@@ -156,13 +150,7 @@ internal static class DeleteCommand
         ClusterConnection connection,
         string id,
         CancellationToken cancel
-    ) =>
-        (
-            await connection.Sweeps.DeleteAsync(
-                new DeleteSweepRequest { Id = id },
-                ClusterConnection.WithDeadline(cancel)
-            )
-        ).KeptFiles;
+    ) => (await connection.Sweeps.DeleteAsync(new DeleteSweepRequest { Id = id }, connection.Deadline)).KeptFiles;
 
     private static bool IsConfirmed(string what, ParseResult arguments, Terminal terminal)
     {
@@ -232,22 +220,11 @@ internal static class DeleteCommand
             folder.ReadyFile(name)
         );
         await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
-        using var connection = new ClusterConnection(servers.Addresses[0], Credentials.None);
+        using var connection = servers.Connect(cancel);
         try
         {
-            await connection.Sweeps.StopAsync(
-                new StopRequest { Id = sweep.Id },
-                ClusterConnection.WithDeadline(cancel)
-            );
-            await new SweepFollower(
-                sweep.Id,
-                () => servers.Addresses,
-                Credentials.None,
-                ServerGroup.OutageTimeout,
-                TimeProvider.System
-            )
-                .FollowAsync(cancel)
-                .LastAsync(cancel);
+            await connection.Stop(sweep.Id);
+            await servers.FollowAsync(sweep.Id, cancel).LastAsync(cancel);
             await DeleteAsync(connection, sweep.Id, cancel);
         }
         catch (RpcException unknown) when (unknown.StatusCode == StatusCode.NotFound)

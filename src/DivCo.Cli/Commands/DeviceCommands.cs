@@ -17,8 +17,8 @@ internal static class DeviceCommands
             return await Computation.RunAsync(() => MachineReport.Write(terminal), cancel);
         }
 
-        using var connection = SweepCommands.Connect(arguments);
-        var answer = await connection.Cluster.ListDevicesAsync(new(), ClusterConnection.WithDeadline(cancel));
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var answer = await connection.ListDevices();
         var devices = answer.Devices;
         if (terminal.Json)
         {

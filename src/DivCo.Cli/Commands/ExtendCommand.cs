@@ -81,14 +81,14 @@ internal static class ExtendCommand
             );
         }
 
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         if (request.Spec is not null)
         {
             request.Spec = await SweepUpload.SendAsync(connection, request.Spec, terminal, cancel);
         }
 
         return SweepCommands.WriteState(
-            await connection.Sweeps.ExtendAsync(request, ClusterConnection.WithCheckDeadline(cancel)),
+            await connection.Sweeps.ExtendAsync(request, connection.CheckDeadline),
             terminal
         );
     }

@@ -14,10 +14,10 @@ internal static class HistoryCommand
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         using var call = connection.Sweeps.History(
             new HistoryRequest { TrialId = arguments.GetValue(Arguments.Trial) },
-            ClusterConnection.WithDeadline(cancel)
+            connection.Deadline
         );
         var reports = new List<MetricsReport>();
         await foreach (var report in call.ResponseStream.ReadAllAsync(cancel))

@@ -12,11 +12,11 @@ internal static class LogsCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var id = arguments.GetValue(Arguments.Trial)!;
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var request = new LogsRequest { TrialId = id, Follow = arguments.GetValue(Arguments.Follow) };
         using var call = connection.Sweeps.Logs(
             request,
-            request.Follow ? new CallOptions(cancellationToken: cancel) : ClusterConnection.WithDeadline(cancel)
+            request.Follow ? new CallOptions(cancellationToken: cancel) : connection.Deadline
         );
         await foreach (var line in call.ResponseStream.ReadAllAsync(cancel))
         {

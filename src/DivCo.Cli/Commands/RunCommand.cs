@@ -114,7 +114,7 @@ internal static class RunCommand
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
-        using (var connection = new ClusterConnection(servers.Addresses[0], Credentials.None))
+        using (var connection = servers.Connect(cancel))
         {
             var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend));
             await exclusive.StartAsync(
@@ -264,11 +264,11 @@ internal static class RunCommand
         {
             try
             {
-                using var connection = new ClusterConnection(servers.Addresses[0], Credentials.None);
-                await connection.Sweeps.StopAsync(new StopRequest { Id = id }, ClusterConnection.WithDeadline(giveUp));
+                using var connection = servers.Connect(giveUp);
+                await connection.Stop(id);
                 return;
             }
-            catch (Exception failure) when (failure is RpcException or ArgumentOutOfRangeException)
+            catch (RpcException)
             {
                 await Task.Delay(TimeSpan.FromMilliseconds(300), CancellationToken.None); // then try again, maybe with another server
             }

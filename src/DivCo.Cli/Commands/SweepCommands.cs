@@ -23,7 +23,7 @@ internal static class SweepCommands
             return ExitCode.Usage;
         }
 
-        using var connection = Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var id = SpecInput.Id(arguments, spec);
         var request = new SubmitRequest
         {
@@ -33,7 +33,7 @@ internal static class SweepCommands
         };
         try
         {
-            var sweep = await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel));
+            var sweep = await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
             WriteState(sweep, terminal);
             if (!terminal.Json && !sweep.IsOnThisMachine())
             {
@@ -55,9 +55,8 @@ internal static class SweepCommands
     public static async Task<ExitCode> DownloadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var (id, results) = (arguments.GetValue(Arguments.Sweep)!, arguments.GetValue(Arguments.ToResults)!);
-        using var connection = Connect(arguments);
-        var request = new GetSweepRequest { Id = id, WithoutTrials = true };
-        var sweep = await connection.Sweeps.GetAsync(request, ClusterConnection.WithDeadline(cancel));
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var sweep = await connection.GetSweep(id);
         var files = await new Transfer(connection, terminal, cancel).DownloadAsync(id, results);
         var folder = Path.Combine(results, id);
         var remark = sweep.HasEnded() ? "" : $"; the sweep is still {Display.Format(sweep.Status.State)}";
@@ -76,13 +75,10 @@ internal static class SweepCommands
     public static async Task<ExitCode> WatchAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var id = arguments.GetValue(Arguments.Sweep)!;
-        using var nearest = Connect(arguments);
-        if (nearest.IsFolder)
+        using var nearest = NearestServer.Connect(arguments, cancel);
+        if (nearest.Folder is not null)
         {
-            var still = await nearest.Sweeps.GetAsync(
-                new GetSweepRequest { Id = id },
-                ClusterConnection.WithDeadline(cancel)
-            );
+            var still = await nearest.GetSweep(id, withTrials: true);
             terminal.WriteSweep(still);
             return GetExitCode(still);
         }
@@ -106,17 +102,8 @@ internal static class SweepCommands
 
     public static async Task<ExitCode> GetAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
-        var isTrial = TrialId.TryParse(id, out var trialId);
-        using var connection = Connect(arguments);
-        var sweep = await connection.Sweeps.GetAsync(
-            new GetSweepRequest { Id = isTrial ? trialId.Sweep : id },
-            ClusterConnection.WithDeadline(cancel)
-        );
-        var trial = isTrial
-            ? sweep.Status.Trials.FirstOrDefault(candidate => candidate.Id == id)
-                ?? throw new CommandException(ExitCode.NotFound, $"{trialId.Sweep} has no trial {trialId.Index} yet")
-            : null;
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var (sweep, trial) = await connection.GetSweepOrTrial(arguments.GetValue(Arguments.SweepOrTrial)!);
         if (terminal.Json)
         {
             terminal.WriteJson((IMessage?)trial ?? sweep);
@@ -130,16 +117,11 @@ internal static class SweepCommands
         }
 
         terminal.WriteSummary(sweep);
-        if (
-            (trial ?? sweep.Status.Trials.FirstOrDefault(one => one.Id == sweep.Status.Best)) is
-            { Checkpoint: not null } shown
-        )
+        var shown = trial ?? sweep.Status.Trials.FirstOrDefault(one => one.Id == sweep.Status.Best);
+        if (shown?.Checkpoint is not null)
         {
-            var kept = await connection.Checkpoints.ListAsync(
-                new() { TrialId = shown.Id },
-                ClusterConnection.WithDeadline(cancel)
-            );
-            BestCheckpoint.Mention(shown.Id, kept.Checkpoints, sweep.Spec?.Metric, terminal.Out.WriteLine);
+            var kept = await connection.ListCheckpoints(shown.Id);
+            BestCheckpoint.Mention(shown.Id, kept, sweep.Spec?.Metric, terminal.Out.WriteLine);
         }
 
         if (trial is null && sweep.Status.HasSubmittedBy)
@@ -157,8 +139,8 @@ internal static class SweepCommands
 
     public static async Task<ExitCode> ListAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = Connect(arguments);
-        var sweeps = await connection.ListSweepsAsync(cancel);
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var sweeps = await connection.ListSweeps();
         if (arguments.GetValue(Arguments.Tag) is { Length: > 0 } tag)
         {
             sweeps = [.. sweeps.Where(sweep => sweep.Spec.Tags.Contains(tag))];
@@ -190,130 +172,60 @@ internal static class SweepCommands
     }
 
     /// <summary>Stops a sweep or trial. If it has already ended, only prints its state.</summary>
-    public static Task<ExitCode> StopAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        ChangeAsync(
-            arguments,
-            terminal,
-            state => state.HasEnded(),
-            "nothing to stop",
-            (sweeps, id) => sweeps.StopAsync(new StopRequest { Id = id }, ClusterConnection.WithDeadline(cancel)),
-            cancel
-        );
+    public static async Task<ExitCode> StopAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var (sweep, trial) = await connection.GetSweepOrTrial(id);
+        return ListStates(sweep, trial).All(state => state.HasEnded())
+            ? WriteUnchanged(sweep, trial, "stop", terminal)
+            : WriteState(await connection.Stop(id), terminal);
+    }
 
     /// <summary>Resumes a stopped or failed sweep or trial. If it has succeeded, only prints its state.</summary>
-    public static Task<ExitCode> ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        ChangeAsync(
-            arguments,
-            terminal,
-            state => state is State.Succeeded,
-            "nothing to resume",
-            (sweeps, id) =>
-                sweeps.ResumeAsync(
-                    new ResumeRequest
-                    {
-                        Id = id,
-                        Inexact = arguments.GetValue(Arguments.Inexact),
-                        Fresh = arguments.GetValue(Arguments.StartOver),
-                    },
-                    ClusterConnection.WithDeadline(cancel)
-                ),
-            cancel
-        );
-
-    private static async Task<ExitCode> ChangeAsync(
-        ParseResult arguments,
-        Terminal terminal,
-        Func<State, bool> isDone,
-        string nothing,
-        Func<SweepService.SweepServiceClient, string, AsyncUnaryCall<Sweep>> change,
-        CancellationToken cancel
-    )
+    public static async Task<ExitCode> ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = Connect(arguments);
-        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
-        var isTrial = TrialId.TryParse(id, out var trialId);
-        var sweep = await connection.Sweeps.GetAsync(
-            new GetSweepRequest { Id = isTrial ? trialId.Sweep : id },
-            ClusterConnection.WithDeadline(cancel)
-        );
-        var trial = isTrial
-            ? sweep.Status.Trials.FirstOrDefault(candidate => candidate.Id == id)
-                ?? throw new CommandException(ExitCode.NotFound, $"{trialId.Sweep} has no trial {trialId.Index} yet")
-            : null;
-
-        // Even if a sweep has succeeded, some of its trials may have failed. Then there is still something to resume.
-        var (state, reason) = trial is null ? (sweep.Status.State, sweep.Status.Reason) : (trial.State, trial.Reason);
-        var isComplete = isDone(state) && (trial is not null || sweep.Status.Trials.All(one => isDone(one.State)));
-        if (!isComplete)
+        var request = new ResumeRequest
         {
-            return WriteState(await change(connection.Sweeps, id), terminal);
-        }
-
-        // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
-        if (trial is not null && !isDone(State.Stopped))
+            Id = arguments.GetValue(Arguments.SweepOrTrial),
+            Inexact = arguments.GetValue(Arguments.Inexact),
+            Fresh = arguments.GetValue(Arguments.StartOver),
+        };
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var (sweep, trial) = await connection.GetSweepOrTrial(request.Id!);
+        var hasSucceeded = ListStates(sweep, trial).All(state => state == State.Succeeded);
+        try
         {
-            try
-            {
-                return WriteState(await change(connection.Sweeps, id), terminal);
-            }
-            catch (RpcException intact) when (intact.StatusCode == StatusCode.FailedPrecondition) { }
+            // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
+            return hasSucceeded && trial is null
+                ? WriteUnchanged(sweep, trial, "resume", terminal)
+                : WriteState(await connection.Sweeps.ResumeAsync(request, connection.Deadline), terminal);
         }
-
-        if (terminal.Json)
+        catch (RpcException intact) when (hasSucceeded && intact.StatusCode == StatusCode.FailedPrecondition)
         {
-            return WriteState(sweep, terminal);
+            return WriteUnchanged(sweep, trial, "resume", terminal);
         }
-
-        terminal.Out.WriteLine(
-            $"{id} has already {(state == State.Stopped ? "been stopped" : Display.Format(state))} ({reason}); {nothing}"
-        );
-        return ExitCode.Ok;
     }
 
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
 
-    /// <summary>Connects to the sweeps that the command line means. A folder that the user names wins over any server.</summary>
-    public static ClusterConnection Connect(ParseResult arguments)
-    {
-        var (server, credentials) = (arguments.GetValue(Arguments.Server)!, GetCredentials(arguments));
-        if (arguments.GetResult(Arguments.Results) is { Implicit: false })
-        {
-            var isServerNamed = arguments.GetResult(Arguments.Server) is { Implicit: false };
-            return NearestServer.ConnectToFolder(
-                arguments.GetValue(Arguments.Results)!,
-                server,
-                isServerNamed,
-                credentials
-            );
-        }
-
-        return Arguments.NamesServer(arguments)
-            ? new(server, credentials)
-            : NearestServer.Connect(Arguments.UsualResults, server, credentials);
-    }
-
-    public static Credentials GetCredentials(ParseResult arguments) =>
-        Credentials.Create(
-            arguments.GetValue(Arguments.Server)!,
-            arguments.GetValue(Arguments.Authority),
-            Environment.GetEnvironmentVariable("DIVCO_TOKEN")
-        );
-
     public static ExitCode WriteState(Sweep sweep, Terminal terminal)
     {
-        if (terminal.Json)
-        {
-            terminal.WriteJson(sweep);
-        }
-        else
-        {
-            terminal.Out.WriteLine(
-                $"{sweep.Id} {Display.Format(sweep.Status.State)}{(sweep.Status.Reason.Length > 0 ? ": " + sweep.Status.Reason : "")}"
-            );
-        }
+        terminal.WriteResult(sweep, Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason));
+        return ExitCode.Ok;
+    }
 
+    /// <summary>Returns the state of a trial, or those of a sweep and all its trials. Some may have failed, even if the sweep has succeeded.</summary>
+    private static IEnumerable<State> ListStates(Sweep sweep, Trial? trial) =>
+        trial is null ? sweep.Status.Trials.Select(one => one.State).Append(sweep.Status.State) : [trial.State];
+
+    private static ExitCode WriteUnchanged(Sweep sweep, Trial? trial, string verb, Terminal terminal)
+    {
+        var (state, reason) = (trial?.State ?? sweep.Status.State, trial?.Reason ?? sweep.Status.Reason);
+        var ended = state == State.Stopped ? "been stopped" : Display.Format(state);
+        terminal.WriteResult(sweep, $"{trial?.Id ?? sweep.Id} has already {ended} ({reason}); nothing to {verb}");
         return ExitCode.Ok;
     }
 }

@@ -35,11 +35,7 @@ internal static class SweepUpload
         )
         {
             var probe = new FindProbeRequest { Path = path, Version = UploadedImages.VersionOf(path) };
-            own.AddRange(
-                (await connection.Cluster.FindProbeAsync(probe, ClusterConnection.WithDeadline(cancel))).Found
-                    ? []
-                    : [path]
-            );
+            own.AddRange((await connection.Cluster.FindProbeAsync(probe, connection.Deadline)).Found ? [] : [path]);
         }
 
         if (own.Count > 0 && await ImageCheck.RunAsync(spec, terminal, cancel) is (not ExitCode.Ok and var code, _))

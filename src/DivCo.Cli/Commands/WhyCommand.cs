@@ -15,26 +15,21 @@ internal static class WhyCommand
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var id = arguments.GetValue(Arguments.SweepOrTrial)!;
         if (!TrialId.TryParse(id, out _))
         {
-            return await ExplainSweepAsync(id, connection, terminal, cancel);
+            return ExplainSweep(await connection.GetSweep(id, withTrials: true), terminal);
         }
 
-        var trial = await connection.Sweeps.GetTrialAsync(
-            new GetTrialRequest { Id = id },
-            ClusterConnection.WithDeadline(cancel)
-        );
+        var trial = await connection.GetTrial(id);
         if (terminal.Json)
         {
             terminal.WriteJson(trial);
             return ExitCode.Ok;
         }
 
-        terminal.Out.WriteLine(
-            $"{trial.Id} {Display.Format(trial.State)}{(trial.Reason.Length > 0 ? $": {trial.Reason}" : "")}"
-        );
+        terminal.Out.WriteLine(Display.FormatState(trial.Id, trial.State, trial.Reason));
         foreach (
             var (what, text) in ((string, string)[])
                 [
@@ -64,17 +59,8 @@ internal static class WhyCommand
     }
 
     /// <summary>Shows a sweep's state with the reason, and how its trials spent their time.</summary>
-    private static async Task<ExitCode> ExplainSweepAsync(
-        string id,
-        ClusterConnection connection,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private static ExitCode ExplainSweep(Sweep sweep, Terminal terminal)
     {
-        var sweep = await connection.Sweeps.GetAsync(
-            new GetSweepRequest { Id = id },
-            ClusterConnection.WithDeadline(cancel)
-        );
         if (terminal.Json)
         {
             terminal.WriteJson(sweep);

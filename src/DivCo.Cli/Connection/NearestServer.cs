@@ -1,5 +1,7 @@
+using System.CommandLine;
 using System.Net.Sockets;
 using System.Text.Json;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
@@ -9,39 +11,49 @@ using Grpc.Core;
 namespace DivCo.Cli.Connection;
 
 /// <summary>Chooses where a command finds its sweeps: at a server, or in a results folder.</summary>
-internal static class NearestServer
+/// <param name="server">The server that the command line names, or else the default one.</param>
+internal sealed class NearestServer(Uri server, Credentials credentials, CancellationToken cancel)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(300);
+
+    /// <summary>Connects to the sweeps that the command line means. A folder that the user names wins over any server.</summary>
+    public static ClusterConnection Connect(ParseResult arguments, CancellationToken cancel)
+    {
+        var server = arguments.GetValue(Arguments.Server)!;
+        var token = Environment.GetEnvironmentVariable("DIVCO_TOKEN");
+        var credentials = Credentials.Create(server, arguments.GetValue(Arguments.Authority), token);
+        var nearest = new NearestServer(server, credentials, cancel);
+        if (arguments.GetResult(Arguments.Results) is { Implicit: false })
+        {
+            var isServerNamed = arguments.GetResult(Arguments.Server) is { Implicit: false };
+            return nearest.ConnectToFolder(arguments.GetValue(Arguments.Results)!, isServerNamed);
+        }
+
+        return Arguments.NamesServer(arguments) ? nearest.Open(server) : nearest.ConnectByDefault();
+    }
 
     /// <summary>
     /// Connects a command whose user named neither a server nor a folder. First tries the server of a <c>divco run</c>
     /// that uses the results folder, then the default address. If no server is running, reads the results folder.
     /// </summary>
-    /// <param name="usual">The default address, on which <c>divco serve</c> listens.</param>
-    public static ClusterConnection Connect(string results, Uri usual, Credentials credentials)
+    private ClusterConnection ConnectByDefault()
     {
-        var folder = Path.GetFullPath(results);
+        var folder = Path.GetFullPath(Arguments.UsualResults);
 
         // On a full disk, nothing can be proved, but the user must still be able to stop the run.
-        if (ListRunServers(folder).FirstOrDefault(run => Serves(run, Credentials.None, folder) != false) is { } found)
+        if (ListRunServers(folder).FirstOrDefault(run => Serves(run, folder, isRun: true) != false) is { } found)
         {
-            return new ClusterConnection(found, Credentials.None);
+            return Open(found, isRun: true);
         }
 
-        var isFolderRead = !IsListening(usual) && ResultsReader.HasSweeps(folder);
-        return isFolderRead ? new ClusterConnection(folder, usual) : new ClusterConnection(usual, credentials);
+        var isFolderRead = !IsListening(server) && ResultsReader.HasSweeps(folder);
+        return isFolderRead ? ClusterConnection.ToFolder(folder, server, cancel) : Open(server);
     }
 
     /// <summary>Connects a command to the folder that the user named. Uses a server only if it provably serves this very folder.</summary>
-    /// <param name="server">The server that the command would use without a folder.</param>
-    /// <param name="isServerNamed">True if the command line names this server too.</param>
+    /// <param name="isServerNamed">True if the command line names a server too.</param>
     /// <exception cref="CommandException">The folder doesn't exist, or the named server doesn't serve it.</exception>
-    public static ClusterConnection ConnectToFolder(
-        string results,
-        Uri server,
-        bool isServerNamed,
-        Credentials credentials
-    )
+    private ClusterConnection ConnectToFolder(string results, bool isServerNamed)
     {
         var folder = ResultsReader.FolderOf(results);
         if (!Directory.Exists(folder))
@@ -51,33 +63,37 @@ internal static class NearestServer
 
         if (isServerNamed)
         {
-            return Probe(server, credentials, folder) switch
+            return Probe(server, folder, isRun: false) switch
             {
-                true => new ClusterConnection(server, credentials),
+                true => Open(server),
                 false => throw Disagree("uses another folder"),
                 null => throw Disagree("may use another folder, which divco can't check without writing to this one"),
             };
         }
 
-        if (ListRunServers(folder).FirstOrDefault(run => Serves(run, Credentials.None, folder) == true) is { } found)
+        if (ListRunServers(folder).FirstOrDefault(run => Serves(run, folder, isRun: true) == true) is { } found)
         {
-            return new ClusterConnection(found, Credentials.None);
+            return Open(found, isRun: true);
         }
 
-        return (!server.IsLoopback || IsListening(server)) && Serves(server, credentials, folder) == true
-            ? new ClusterConnection(server, credentials)
-            : new ClusterConnection(folder, server);
+        return (!server.IsLoopback || IsListening(server)) && Serves(server, folder, isRun: false) == true
+            ? Open(server)
+            : ClusterConnection.ToFolder(folder, server, cancel);
 
         CommandException Disagree(string problem) =>
             new(ExitCode.Usage, $"--results {results}: --server {server} {problem}; leave out one of the two options");
     }
 
+    /// <param name="isRun">True for an address from the results folder, which never gets the user's token.</param>
+    private ClusterConnection Open(Uri address, bool isRun = false) =>
+        ClusterConnection.ToServer(address, isRun ? Credentials.None : credentials, cancel);
+
     /// <summary>Like <see cref="Probe"/>, but also returns null if the server doesn't answer or refuses the call.</summary>
-    private static bool? Serves(Uri server, Credentials credentials, string folder)
+    private bool? Serves(Uri address, string folder, bool isRun)
     {
         try
         {
-            return Probe(server, credentials, folder);
+            return Probe(address, folder, isRun);
         }
         catch (Exception e) when (e is RpcException or CommandException)
         {
@@ -86,9 +102,9 @@ internal static class NearestServer
     }
 
     /// <summary>Returns whether a server uses a folder for its results. Null if the folder can't be written, so that there is no proof.</summary>
-    private static bool? Probe(Uri server, Credentials credentials, string folder)
+    private bool? Probe(Uri address, string folder, bool isRun)
     {
-        using var connection = new ClusterConnection(server, credentials);
+        using var connection = Open(address, isRun);
         try
         {
             using var probe = new FolderProbe(folder);

@@ -41,7 +41,7 @@ internal sealed class SweepFollower(
         {
             if (addresses() is { Count: > 0 } live)
             {
-                using var connection = new ClusterConnection(live[attempt % live.Count], credentials);
+                using var connection = ClusterConnection.ToServer(live[attempt % live.Count], credentials, cancel);
                 using var call = connection.Sweeps.Watch(
                     new WatchSweepRequest { Id = sweepId },
                     cancellationToken: cancel

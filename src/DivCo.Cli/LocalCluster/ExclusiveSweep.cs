@@ -55,7 +55,7 @@ internal sealed class ExclusiveSweep(
 
     private async Task TryStartAsync(SweepSpec spec, bool inexact, bool fresh, CancellationToken cancel)
     {
-        Earlier = await connection.ListSweepsAsync(cancel);
+        Earlier = await connection.ListSweeps();
         foreach (var other in Earlier)
         {
             if (other.Id != id && !other.HasEnded())
@@ -63,10 +63,7 @@ internal sealed class ExclusiveSweep(
                 terminal.WriteInfo(
                     $"stopping {other.Id}, which an earlier run left {Display.Format(other.Status.State)}; its checkpoints are kept; to continue it later, use --id {other.Id}"
                 );
-                await connection.Sweeps.StopAsync(
-                    new StopRequest { Id = other.Id },
-                    ClusterConnection.WithDeadline(cancel)
-                );
+                await connection.Stop(other.Id);
             }
         }
 
@@ -77,11 +74,8 @@ internal sealed class ExclusiveSweep(
             Fresh = fresh,
         };
         var sweep = extends
-            ? await connection.Sweeps.ExtendAsync(
-                new() { Id = id, Spec = request.Spec },
-                ClusterConnection.WithCheckDeadline(cancel)
-            )
-            : await connection.Sweeps.SubmitAsync(request, ClusterConnection.WithCheckDeadline(cancel));
+            ? await connection.Sweeps.ExtendAsync(new() { Id = id, Spec = request.Spec }, connection.CheckDeadline)
+            : await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
         if (fresh && sweep.Status.State == State.Succeeded)
         {
             terminal.WriteInfo(
@@ -101,10 +95,7 @@ internal sealed class ExclusiveSweep(
             terminal.WriteInfo(
                 $"{id} {(ended ? $"was {Display.Format(sweep.Status.State)}" : "had not ended")}; resuming it"
             );
-            await connection.Sweeps.ResumeAsync(
-                new ResumeRequest { Id = id, Inexact = inexact },
-                ClusterConnection.WithDeadline(cancel)
-            );
+            await connection.Sweeps.ResumeAsync(new ResumeRequest { Id = id, Inexact = inexact }, connection.Deadline);
         }
     }
 

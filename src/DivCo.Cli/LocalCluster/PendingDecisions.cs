@@ -33,29 +33,20 @@ internal sealed class PendingDecisions(ServerGroup servers, bool fresh)
 
     private async Task AnswerAsync(string sweep, Trial trial, CancellationToken cancel)
     {
-        if (servers.Addresses is not [var address, ..])
-        {
-            return;
-        }
-
-        using var connection = new ClusterConnection(address, Credentials.None);
         try
         {
+            using var connection = servers.Connect(cancel);
             if (fresh)
             {
                 var request = new ResumeRequest { Id = trial.Id, Fresh = true };
-                await connection.Sweeps.ResumeAsync(request, ClusterConnection.WithDeadline(cancel));
-                var now = await connection.Sweeps.GetTrialAsync(
-                    new GetTrialRequest { Id = trial.Id },
-                    ClusterConnection.WithDeadline(cancel)
-                );
-                if (!now.NeedsDecision)
+                await connection.Sweeps.ResumeAsync(request, connection.Deadline);
+                if (!(await connection.GetTrial(trial.Id)).NeedsDecision)
                 {
                     return;
                 }
             }
 
-            await connection.Sweeps.StopAsync(new StopRequest { Id = sweep }, ClusterConnection.WithDeadline(cancel));
+            await connection.Stop(sweep);
             Unanswered = trial;
         }
         catch (RpcException e) when (RpcFailure.IsUnreachable(e) || e.StatusCode == StatusCode.FailedPrecondition)

@@ -4,6 +4,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -84,6 +85,13 @@ internal sealed class ServerGroup : IAsyncDisposable
             throw;
         }
     }
+
+    /// <summary>Connects to the first running server.</summary>
+    /// <exception cref="RpcException">No server is running at the moment.</exception>
+    public ClusterConnection Connect(CancellationToken cancel) =>
+        Addresses is [var first, ..]
+            ? ClusterConnection.ToServer(first, Credentials.None, cancel)
+            : throw new RpcException(new Status(StatusCode.Unavailable, "no server is running"));
 
     /// <inheritdoc cref="SweepFollower.FollowAsync"/>
     public IAsyncEnumerable<Sweep> FollowAsync(string id, CancellationToken cancel) =>

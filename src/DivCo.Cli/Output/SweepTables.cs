@@ -162,8 +162,7 @@ internal static class SweepTables
             terminal.Out.WriteLine($"checkpoints and pictures of the other trials: {Display.Program} get {sweep.Id}");
         }
 
-        var reason = sweep.Status.Reason.Length > 0 ? $": {sweep.Status.Reason}" : "";
-        terminal.Out.WriteLine($"{sweep.Id} {Display.Format(sweep.Status.State)}{reason}");
+        terminal.Out.WriteLine(Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason));
 
         IEnumerable<string> PlacesOf(Trial trial) =>
             FormatPaths(trial, withFiles: isHere && (!onlyBest || trial.Id == sweep.Status.Best));

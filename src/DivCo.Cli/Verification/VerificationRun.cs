@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -78,7 +77,7 @@ internal sealed class VerificationRun(
             );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
         servers.MayBeKilled = true; // no clean shutdown needed: nobody uses the state of a failed run
-        using var connection = new ClusterConnection(servers.Addresses[0], Credentials.None);
+        using var connection = servers.Connect(cancel);
         var begun = Stopwatch.GetTimestamp();
         await new ExclusiveSweep(connection, servers, Id, terminal).StartAsync(spec, cancel);
         var trial = await WaitForEndAsync(servers, cancel);

@@ -10,11 +10,11 @@ internal static class CheckpointCommands
 {
     public static async Task<ExitCode> ListAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var checkpoints = (
             await connection.Checkpoints.ListAsync(
                 new() { TrialId = arguments.GetValue(Arguments.Trial) },
-                ClusterConnection.WithDeadline(cancel)
+                connection.Deadline
             )
         ).Checkpoints;
         if (terminal.Json)
@@ -58,10 +58,8 @@ internal static class CheckpointCommands
     {
         var trial = arguments.GetValue(Arguments.Trial)!;
         var asked = arguments.GetValue(Arguments.CheckpointName);
-        using var connection = SweepCommands.Connect(arguments);
-        var all = (
-            await connection.Checkpoints.ListAsync(new() { TrialId = trial }, ClusterConnection.WithDeadline(cancel))
-        ).Checkpoints;
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var all = (await connection.Checkpoints.ListAsync(new() { TrialId = trial }, connection.Deadline)).Checkpoints;
         var name = (
             asked is null ? all.LastOrDefault() : all.FirstOrDefault(checkpoint => checkpoint.Name == asked)
         )?.Name

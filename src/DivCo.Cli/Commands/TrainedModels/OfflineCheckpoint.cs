@@ -238,16 +238,11 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         }
 
         using var connection = results is null
-            ? SweepCommands.Connect(arguments)
-            : new ClusterConnection(results, arguments.GetValue(Arguments.Server)!);
-        var sweep = await connection.Sweeps.GetAsync(
-            new() { Id = address.Sweep, WithoutTrials = true },
-            ClusterConnection.WithDeadline(cancel)
-        );
+            ? NearestServer.Connect(arguments, cancel)
+            : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+        var sweep = await connection.GetSweep(address.Sweep);
         var trial = address.ChooseTrial(sweep).ToString();
-        var all = (
-            await connection.Checkpoints.ListAsync(new() { TrialId = trial }, ClusterConnection.WithDeadline(cancel))
-        ).Checkpoints;
+        var all = await connection.ListCheckpoints(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Metric);
         terminal.WriteRemark($"using step {chosen.Step} of {trial}");
         BestCheckpoint.MentionTies(address, sweep, all, chosen, terminal.WriteRemark);
@@ -256,7 +251,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             BestCheckpoint.Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
         }
 
-        if (connection.IsFolder)
+        if (connection.Folder is not null)
         {
             return (chosen.Path, null);
         }

@@ -9,11 +9,11 @@ internal static class SampleCommands
 {
     public static async Task<ExitCode> ListAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var samples = (
             await connection.Checkpoints.ListSamplesAsync(
                 new() { TrialId = arguments.GetValue(Arguments.Trial) },
-                ClusterConnection.WithDeadline(cancel)
+                connection.Deadline
             )
         ).Samples;
         if (terminal.Json)
@@ -32,7 +32,7 @@ internal static class SampleCommands
 
     public static async Task<ExitCode> DownloadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = SweepCommands.Connect(arguments);
+        using var connection = NearestServer.Connect(arguments, cancel);
         var request = new Protocol.V1.DownloadSampleRequest
         {
             TrialId = arguments.GetValue(Arguments.Trial),

@@ -1,0 +1,60 @@
+using DivCo.Protocol.V1;
+using Grpc.Core;
+
+namespace DivCo.Protocol;
+
+/// <summary>A client of the cluster's API, for one command or one request of a browser.</summary>
+/// <param name="calls">Returns the invoker for a call. It runs at each call, and never before the first.</param>
+/// <param name="cancel">Ends all calls.</param>
+public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
+{
+    private const int MaxPages = 1000;
+
+    public CallInvoker Calls => calls();
+
+    public SweepService.SweepServiceClient Sweeps => new(Calls);
+
+    public CheckpointService.CheckpointServiceClient Checkpoints => new(Calls);
+
+    public ClusterService.ClusterServiceClient Cluster => new(Calls);
+
+    public TransferService.TransferServiceClient Transfers => new(Calls);
+
+    /// <summary>Options for a call that must finish within 30 s.</summary>
+    public CallOptions Deadline => Within(TimeSpan.FromSeconds(30));
+
+    /// <summary>Options for a call that adds trials. The server checks their images and networks before it answers.</summary>
+    public CallOptions CheckDeadline => Within(TimeSpan.FromMinutes(2));
+
+    /// <summary>Returns all sweeps, without their trials.</summary>
+    public async Task<IReadOnlyList<Sweep>> ListSweeps()
+    {
+        List<Sweep> sweeps = [];
+        var (request, pages) = (new ListSweepsRequest(), 0);
+        do
+        {
+            var answer = await Sweeps.ListAsync(request, Deadline);
+            sweeps.AddRange(answer.Sweeps);
+            request.PageToken = answer.NextPageToken;
+        } while (request.PageToken != "" && ++pages < MaxPages);
+
+        return sweeps;
+    }
+
+    public async Task<Sweep> GetSweep(string id, bool withTrials = false) =>
+        await Sweeps.GetAsync(new() { Id = id, WithoutTrials = !withTrials }, Deadline);
+
+    public async Task<Trial> GetTrial(string id) => await Sweeps.GetTrialAsync(new() { Id = id }, Deadline);
+
+    /// <summary>Returns the checkpoints of a trial, oldest first.</summary>
+    public async Task<IReadOnlyList<Checkpoint>> ListCheckpoints(string trial) =>
+        (await Checkpoints.ListAsync(new() { TrialId = trial }, Deadline)).Checkpoints;
+
+    public async Task<ListDevicesResponse> ListDevices() => await Cluster.ListDevicesAsync(new(), Deadline);
+
+    /// <param name="id">Id of a sweep or a trial.</param>
+    public async Task<Sweep> Stop(string id) => await Sweeps.StopAsync(new() { Id = id }, Deadline);
+
+    private CallOptions Within(TimeSpan timeout) =>
+        new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + timeout, cancellationToken: cancel);
+}
