@@ -101,28 +101,6 @@ internal sealed class Api(HttpContext call) : ClusterApi(() => GetInvoker(call),
     public async Task<IReadOnlyList<Sample>> ListSamples(string trial) =>
         (await Checkpoints.ListSamplesAsync(new ListSamplesRequest { TrialId = trial }, Deadline)).Samples;
 
-    /// <param name="name">Name of the picture. Empty for the latest picture.</param>
-    public AsyncServerStreamingCall<FileChunk> DownloadSample(string trial, string name, bool isSmall) =>
-        Checkpoints.DownloadSample(
-            new DownloadSampleRequest
-            {
-                TrialId = trial,
-                Name = name,
-                Small = isSmall,
-            },
-            Deadline
-        );
-
-    /// <summary>
-    /// Downloads a checkpoint. There is no deadline, because checkpoints can be large and connections slow. If the browser cancels its
-    /// request, the download ends too.
-    /// </summary>
-    public AsyncServerStreamingCall<FileChunk> DownloadCheckpoint(string trial, string name) =>
-        Checkpoints.Download(
-            new DownloadCheckpointRequest { TrialId = trial, Name = name },
-            new CallOptions(cancellationToken: CancellationToken.None)
-        );
-
     /// <param name="id">Id of a sweep or a trial.</param>
     public async Task Resume(string id) => await Sweeps.ResumeAsync(new ResumeRequest { Id = id }, Deadline);
 

@@ -71,7 +71,6 @@ public static class Routes
         trial.MapGet("live", TrialEndpoints.Updates);
         trial.MapGet("history", TrialEndpoints.History);
         trial.MapGet("samples/{step}", TrialEndpoints.Sample);
-        trial.MapGet("checkpoints/{name}.zip", TrialEndpoints.Checkpoint);
         trial.MapGet("log", TrialEndpoints.Log);
         trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.Stop($"{id}/{trial}")));
         trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));

@@ -1,14 +1,11 @@
-using System.IO.Compression;
 using System.Net.ServerSentEvents;
-using System.Text;
 using DivCo.Board.Pages;
 using DivCo.Protocol.V1;
 using Grpc.Core;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace DivCo.Board;
 
-/// <summary>Handles the requests of a trial's page: the page itself, its updates, pictures, checkpoints and log.</summary>
+/// <summary>Handles the requests of a trial's page: the page itself, its updates, pictures and log.</summary>
 internal static class TrialEndpoints
 {
     private const int MaxReports = 1500;
@@ -101,67 +98,19 @@ internal static class TrialEndpoints
             name = (samples.LastOrDefault(sample => StepOf(sample) <= wanted) ?? samples.FirstOrDefault())?.Name ?? "";
         }
 
-        using var file = cluster.DownloadSample($"{id}/{trial}", name, small);
-        await foreach (var chunk in file.ResponseStream.ReadAllAsync(call.RequestAborted))
+        var request = new DownloadSampleRequest
         {
-            if (!call.Response.HasStarted)
-            {
-                // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
-                var isForEver = name != "" && StepOf(name) == wanted;
-                call.Response.Headers.CacheControl = isForEver
-                    ? "private, max-age=31536000, immutable"
-                    : "private, max-age=5";
-                call.Response.ContentType = chunk.File.EndsWith(".webp", StringComparison.Ordinal)
-                    ? "image/webp"
-                    : "image/png";
-            }
+            TrialId = $"{id}/{trial}",
+            Name = name,
+            Small = small,
+        };
+        var picture = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
 
-            await call.Response.Body.WriteAsync(chunk.Data.Memory, call.RequestAborted);
-        }
-
-        return Results.Empty;
-    }
-
-    /// <summary>Sends a checkpoint's files as an uncompressed ZIP archive. Weights don't compress.</summary>
-    public static async Task Checkpoint(HttpContext call, Api cluster, string id, int trial, string name)
-    {
-        using var files = cluster.DownloadCheckpoint($"{id}/{trial}", name);
-        ZipArchive? archive = null;
-        var (entry, current) = (Stream.Null, "");
-        await foreach (var chunk in files.ResponseStream.ReadAllAsync(call.RequestAborted))
-        {
-            if (archive is null)
-            {
-                call.Response.ContentType = "application/zip";
-                call.Response.Headers.ContentDisposition = $"attachment; filename=\"{id}-{trial}-{name}.zip\"";
-                // Allow synchronous writes, because ZipArchive writes a few bytes after each file in this way, even with DisposeAsync.
-                call.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
-                archive = await ZipArchive.CreateAsync(
-                    call.Response.Body,
-                    ZipArchiveMode.Create,
-                    leaveOpen: true,
-                    Encoding.UTF8,
-                    call.RequestAborted
-                );
-            }
-
-            if (chunk.File != current)
-            {
-                await entry.DisposeAsync();
-                (entry, current) = (
-                    await archive
-                        .CreateEntry(Path.GetFileName(chunk.File), CompressionLevel.NoCompression)
-                        .OpenAsync(call.RequestAborted),
-                    chunk.File
-                );
-            }
-
-            await entry.WriteAsync(chunk.Data.Memory, call.RequestAborted);
-        }
-
-        // Don't complete the archive in a finally block. After a failed download, it must not look complete.
-        await entry.DisposeAsync();
-        await (archive?.DisposeAsync() ?? ValueTask.CompletedTask);
+        // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
+        var isForEver = name != "" && StepOf(name) == wanted;
+        call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
+        var type = picture.File.EndsWith(".webp", StringComparison.Ordinal) ? "image/webp" : "image/png";
+        return Results.Bytes(picture.Data.Memory, type);
     }
 
     public static async Task Log(HttpContext call, Api cluster, string id, int trial)

@@ -75,12 +75,13 @@ internal static class CommandTree
             }.WithAction(invoke, SweepCommands.WatchAsync),
             new Command(
                 "download",
-                "Download a sweep with all its checkpoints and uploaded images. Continues after an interruption."
+                "Download a sweep with its uploaded images, or one checkpoint. Continues after an interruption."
             )
             {
-                Arguments.Sweep,
-                Arguments.ToResults,
-            }.WithAction(invoke, SweepCommands.DownloadAsync),
+                DownloadCommand.Address,
+                DownloadCommand.Picture,
+                DownloadCommand.To,
+            }.WithAction(invoke, DownloadCommand.RunAsync),
             new Command("get", "Show a sweep or a trial.") { Arguments.SweepOrTrial, Arguments.Results }.WithAction(
                 invoke,
                 SweepCommands.GetAsync
@@ -155,34 +156,11 @@ internal static class CommandTree
                 Arguments.Follow,
                 Arguments.Results,
             }.WithAction(invoke, LogsCommand.RunAsync),
-            new Command("checkpoints", "List or download the checkpoints of a trial.")
+            new Command("checkpoints", "List the checkpoints of a trial, oldest first.")
             {
-                new Command("list", "List the checkpoints of a trial, oldest first.")
-                {
-                    Arguments.Trial,
-                    Arguments.Results,
-                }.WithAction(invoke, CheckpointCommands.ListAsync),
-                new Command("download", "Download a checkpoint and verify every file.")
-                {
-                    Arguments.Trial,
-                    Arguments.CheckpointName,
-                    Arguments.To,
-                }.WithAction(invoke, CheckpointCommands.DownloadAsync),
-            },
-            new Command("samples", "List or download the sample pictures of a trial.")
-            {
-                new Command("list", "List the sample pictures of a trial, oldest first.")
-                {
-                    Arguments.Trial,
-                    Arguments.Results,
-                }.WithAction(invoke, SampleCommands.ListAsync),
-                new Command("download", "Download a sample picture and verify it.")
-                {
-                    Arguments.Trial,
-                    Arguments.SampleName,
-                    Arguments.To,
-                }.WithAction(invoke, SampleCommands.DownloadAsync),
-            },
+                Arguments.Trial,
+                Arguments.Results,
+            }.WithAction(invoke, CheckpointsCommand.RunAsync),
             new Command(
                 "generate",
                 "Generate or translate images with a checkpoint, as PNG files and one overview picture."

@@ -49,10 +49,11 @@ public sealed partial class SweepFolder(string path)
         Deletion.IsOfSweep(relativePath) && !Temporary().IsMatch(relativePath);
 
     /// <summary>Lists the paths of all files that <see cref="IsResult"/> accepts. Doesn't follow links.</summary>
-    public IEnumerable<string> ListResults() =>
+    /// <param name="folder">A path in the sweep's folder. Empty for all files.</param>
+    public IEnumerable<string> ListResults(string folder = "") =>
         Directory
             .GetFiles(
-                path,
+                Path.Combine(path, folder),
                 "*",
                 new EnumerationOptions
                 {

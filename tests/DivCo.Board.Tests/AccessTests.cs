@@ -1,4 +1,3 @@
-using System.IO.Compression;
 using System.Net;
 using Microsoft.Extensions.Time.Testing;
 
@@ -127,27 +126,6 @@ public sealed class AccessTests : IAsyncLifetime
 
         using var stranger = await _browser.PostAsync("login/address", null, TestContext.Current.CancellationToken);
         Assert.Equal(HttpStatusCode.Forbidden, stranger.StatusCode);
-    }
-
-    [Fact]
-    public async Task A_checkpoint_comes_as_an_archive_with_all_its_files()
-    {
-        using var request = new HttpRequestMessage(HttpMethod.Get, "sweeps/x/0/checkpoints/step-000250-e1.zip")
-        {
-            Headers = { { "Authorization", "Bearer right" } },
-        };
-        using var answer = await _browser.SendAsync(request, TestContext.Current.CancellationToken);
-        await using var archive = await ZipArchive.CreateAsync(
-            await answer.Content.ReadAsStreamAsync(TestContext.Current.CancellationToken),
-            ZipArchiveMode.Read,
-            leaveOpen: false,
-            entryNameEncoding: null,
-            TestContext.Current.CancellationToken
-        );
-        Assert.Equal(
-            [("manifest.json", 2L), ("weights.safetensors", 3000L)],
-            archive.Entries.Select(file => (file.Name, file.Length))
-        );
     }
 
     /// <summary>Behind a load balancer, each request of a browser may reach a different gateway.</summary>

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
@@ -301,28 +300,6 @@ internal sealed class FakeCluster : IAsyncDisposable
             );
         }
 
-        public override async Task Download(
-            DownloadCheckpointRequest request,
-            IServerStreamWriter<FileChunk> answers,
-            ServerCallContext context
-        )
-        {
-            cluster.Admit(context);
-            foreach (
-                var (file, content) in new[]
-                {
-                    ("manifest.json", "{}"u8.ToArray()),
-                    ("weights.safetensors", new byte[3000]),
-                }
-            )
-            {
-                foreach (var part in content.Chunk(1000))
-                {
-                    await answers.WriteAsync(Chunk(file, content, part));
-                }
-            }
-        }
-
         public override Task<ListSamplesResponse> ListSamples(ListSamplesRequest request, ServerCallContext context)
         {
             var trial = cluster.FindTrial(request.TrialId);
@@ -338,29 +315,16 @@ internal sealed class FakeCluster : IAsyncDisposable
             );
         }
 
-        public override Task DownloadSample(
-            DownloadSampleRequest request,
-            IServerStreamWriter<FileChunk> answers,
-            ServerCallContext context
-        )
+        public override Task<FileChunk> DownloadSample(DownloadSampleRequest request, ServerCallContext context)
         {
             cluster.Admit(context);
             // The pictures of the sweep "first" have fewer rows than those of other sweeps.
             var picture = request.TrialId.StartsWith("first/", StringComparison.Ordinal) ? _low : _high;
-            return answers.WriteAsync(Chunk(request.Name, picture, picture));
+            return Task.FromResult(new FileChunk { File = request.Name, Data = ByteString.CopyFrom(picture) });
         }
 
         private static IEnumerable<int> Steps(Trial trial) =>
             Enumerable.Range(1, trial.Step / FakeSweep.Every).Select(number => number * FakeSweep.Every);
-
-        private static FileChunk Chunk(string file, byte[] content, byte[] part) =>
-            new()
-            {
-                File = file,
-                Size = (ulong)content.Length,
-                Sha256 = Convert.ToHexStringLower(SHA256.HashData(content)),
-                Data = ByteString.CopyFrom(part),
-            };
     }
 
     private sealed class Cluster(FakeCluster cluster) : ClusterService.ClusterServiceBase

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using DivCo.Protocol.V1;
-using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Microsoft.AspNetCore.Builder;
@@ -33,7 +32,7 @@ internal sealed class CannedCluster : IAsyncDisposable
 
     public List<string> Calls { get; } = [];
 
-    public List<FileChunk> Chunks { get; } = [];
+    public List<(FileChunk Header, byte[] Content)> Files { get; } = [];
 
     public Sweep Sweep
     {
@@ -72,6 +71,7 @@ internal sealed class CannedCluster : IAsyncDisposable
         cluster._app.MapGrpcService<CannedSweeps>();
         cluster._app.MapGrpcService<CannedCheckpoints>();
         cluster._app.MapGrpcService<CannedDevices>();
+        cluster._app.MapGrpcService<CannedTransfers>();
         await cluster._app.StartAsync();
         cluster.Address = new Uri(cluster._app.Urls.Single());
         return cluster;
@@ -182,18 +182,21 @@ internal sealed class CannedCluster : IAsyncDisposable
             },
         };
 
-    public static FileChunk[] File(string name, byte[] content, string? sha256 = null) =>
-        [
-            .. content
-                .Chunk(1000)
-                .Select(part => new FileChunk
+    public void AddFile(string name, byte[] content, string? sha256 = null)
+    {
+        sha256 ??= Convert.ToHexStringLower(SHA256.HashData(content));
+        Files.Add(
+            (
+                new FileChunk
                 {
                     File = name,
                     Size = (ulong)content.Length,
-                    Sha256 = sha256 ?? Convert.ToHexStringLower(SHA256.HashData(content)),
-                    Data = ByteString.CopyFrom(part),
-                }),
-        ];
+                    Sha256 = sha256,
+                },
+                content
+            )
+        );
+    }
 
     /// <summary>Waits until the sweep has a newer revision than the given one.</summary>
     /// <param name="breaks">Value of <see cref="Breaks"/> when the call started. The call fails if there was a break since then.</param>

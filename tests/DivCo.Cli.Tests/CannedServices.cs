@@ -1,4 +1,6 @@
+using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
+using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Google.Rpc;
 using Grpc.Core;
@@ -138,42 +140,30 @@ internal sealed class CannedCheckpoints(CannedCluster cluster) : CheckpointServi
             new ListCheckpointsResponse { Checkpoints = { cluster.Find(request.TrialId).Status.Trials[0].Checkpoint } }
         );
 
-    public override Task<ListSamplesResponse> ListSamples(ListSamplesRequest request, ServerCallContext context)
-    {
-        cluster.Find(request.TrialId);
-        return Task.FromResult(
-            new ListSamplesResponse
-            {
-                Samples =
-                {
-                    new Sample
-                    {
-                        TrialId = "demo/0",
-                        Name = "step-000100.png",
-                        Path = "/results/demo/trials/0/samples/step-000100.png",
-                    },
-                },
-            }
-        );
-    }
+    public override Task<FileChunk> DownloadSample(DownloadSampleRequest request, ServerCallContext context) =>
+        Task.FromResult(new FileChunk { File = "../step-000100.png", Data = ByteString.CopyFrom(1, 2, 3) });
+}
 
-    public override Task Download(
-        DownloadCheckpointRequest request,
+internal sealed class CannedTransfers(CannedCluster cluster) : TransferService.TransferServiceBase
+{
+    public override async Task Download(
+        IAsyncStreamReader<FileRequest> requests,
         IServerStreamWriter<FileChunk> answers,
         ServerCallContext context
-    ) => SendAsync(answers);
-
-    public override Task DownloadSample(
-        DownloadSampleRequest request,
-        IServerStreamWriter<FileChunk> answers,
-        ServerCallContext context
-    ) => SendAsync(answers);
-
-    private async Task SendAsync(IServerStreamWriter<FileChunk> answers)
+    )
     {
-        foreach (var chunk in cluster.Chunks)
+        await requests.MoveNext();
+        cluster.Calls.Add($"download {requests.Current.SweepId} {requests.Current.Folder}");
+        foreach (var (header, content) in cluster.Files)
         {
-            await answers.WriteAsync(chunk);
+            await FileTransfer.Send(
+                header,
+                new MemoryStream(content),
+                answers,
+                requests,
+                _ => { },
+                context.CancellationToken
+            );
         }
     }
 }

@@ -35,7 +35,7 @@ public sealed class CommandLineErrorsTests : IDisposable
     [InlineData("run --preview x.yaml", "divco run", "--preview", "'divco validate'")]
     [InlineData("validate --processes 2 x.yaml", "divco validate", "--processes", "'divco run'", "'divco verify'")]
     [InlineData("--results a run x.yaml", "--results", "divco run ... --results")]
-    [InlineData("samples list x/0 --frobnicate", "divco samples list", "--frobnicate", "--results")]
+    [InlineData("checkpoints x/0 --frobnicate", "divco checkpoints", "--frobnicate", "--results")]
     [InlineData("stop x --results r", "divco stop", "--results")] // 14 other commands have this option, which are too many to list
     [InlineData("serve --port 80", "divco serve", "--port", "--api-port")]
     [InlineData("board --allowed-hosts *", "--allowed-hosts *")]

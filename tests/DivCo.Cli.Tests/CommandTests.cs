@@ -7,6 +7,8 @@ namespace DivCo.Cli.Tests;
 
 public sealed class CommandTests : IAsyncLifetime
 {
+    private const string Checkpoint = "trials/0/checkpoints/step-000100-e1";
+
     private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
     private CannedCluster _cluster = null!;
 
@@ -38,8 +40,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "devices" }, "warning: the certificate silo.crt expires in 12 days")]
     [InlineData(new[] { "logs", "demo/0" }, "2026-11-23T12:00:00.000Z silo-0 information: line 0 trace=4bf9")]
     [InlineData(new[] { "logs", "demo/0", "-f" }, "2026-11-23T12:00:01.000Z silo-0 information: line 1 trace=4bf9")]
-    [InlineData(new[] { "checkpoints", "list", "demo/0" }, "step-000100-e1")]
-    [InlineData(new[] { "samples", "list", "demo/0" }, "step-000100.png")]
+    [InlineData(new[] { "checkpoints", "demo/0" }, "step-000100-e1")]
     public async Task Commands_answer_in_text(string[] args, string part)
     {
         var call = await CallAsync(args);
@@ -70,8 +71,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData("resume", "demo")]
     [InlineData("devices")]
     [InlineData("logs", "demo/0")]
-    [InlineData("checkpoints", "list", "demo/0")]
-    [InlineData("samples", "list", "demo/0")]
+    [InlineData("checkpoints", "demo/0")]
     public async Task Commands_answer_with_one_line_of_json(params string[] args)
     {
         var call = await CallAsync([.. args, "--output", "json"]);
@@ -104,8 +104,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(2)]
     [InlineData(2, "get", "Demo")]
     [InlineData(2, "get", "demo", "--frobnicate")]
-    [InlineData(2, "checkpoints", "list", "demo")]
-    [InlineData(2, "checkpoints")]
+    [InlineData(2, "checkpoints", "demo")]
     [InlineData(2, "devices", "--server", "nonsense")]
     [InlineData(2, "devices", "--output", "xml")]
     [InlineData(2, "run", "VALID", "--devices", "tpu")]
@@ -116,8 +115,10 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(3, "get", "demo/7")]
     [InlineData(3, "watch", "other")]
     [InlineData(3, "stop", "other")]
-    [InlineData(3, "samples", "list", "other/0")]
-    [InlineData(3, "checkpoints", "download", "demo/0", "step-000001-e1")]
+    [InlineData(3, "checkpoints", "other/0")]
+    [InlineData(3, "download", "demo/0@1")]
+    [InlineData(2, "download", "demo/0@100", "--picture")]
+    [InlineData(2, "download", "Demo")]
     [InlineData(5, "devices", "--server", "http://127.0.0.1:9")]
     [InlineData(0, "validate", "VALID")]
     public async Task Exit_codes_say_how_it_ended(int code, params string[] args)
@@ -276,35 +277,39 @@ public sealed class CommandTests : IAsyncLifetime
     public async Task A_checkpoint_is_downloaded_whole_and_verified()
     {
         byte[] weights = [.. Enumerable.Range(0, 2500).Select(i => (byte)i)];
-        _cluster.Chunks.AddRange([
-            .. CannedCluster.File("weights.safetensors", weights),
-            .. CannedCluster.File("manifest.json", [1, 2, 3]),
-        ]);
-        var call = await CallAsync(["checkpoints", "download", "demo/0", "--to", _folder]);
-
-        Assert.Equal((0, ""), (call.Code, call.Error));
+        _cluster.AddFile($"demo/{Checkpoint}/weights.safetensors", weights);
+        _cluster.AddFile($"demo/{Checkpoint}/manifest.json", [1, 2, 3]);
+        var call = await CallAsync(["download", "demo/0", "--to", _folder]);
+        Assert.Equal(0, call.Code);
+        Assert.Equal([$"download demo {Checkpoint}"], _cluster.Calls);
         Assert.Equal(weights, File.ReadAllBytes(Path.Combine(_folder, "step-000100-e1", "weights.safetensors")));
         Assert.Equal([1, 2, 3], File.ReadAllBytes(Path.Combine(_folder, "step-000100-e1", "manifest.json")));
-        Assert.Equal(1, (await CallAsync(["checkpoints", "download", "demo/0", "--to", _folder])).Code); // fails, because the files already exist
+        Assert.Equal(1, (await CallAsync(["download", "demo@100", "--to", _folder])).Code); // the files already exist
+    }
+
+    [Fact]
+    public async Task A_picture_stays_in_the_named_folder_and_replaces_nothing()
+    {
+        string[] download = ["download", "demo/0", "--picture", "--to", _folder, "-o", "json"];
+        var path = (string)JsonNode.Parse((await CallAsync(download)).LastLine)!["path"]!;
+        Assert.Equal(Path.Combine(_folder, "step-000100.png"), path);
+        Assert.Equal([1, 2, 3], File.ReadAllBytes(path));
+        Assert.Equal(1, (await CallAsync(download)).Code);
     }
 
     [Theory]
-    [InlineData("../evil", null, "invalid file name")]
-    [InlineData("a/b", null, "invalid file name")]
-    [InlineData("..", null, "invalid file name")]
-    [InlineData("weights.safetensors", "00", "corrupted during the download")]
-    public async Task A_bad_download_leaves_nothing(string name, string? sha256, string message)
+    [InlineData("../evil", null)]
+    [InlineData("demo/spec.yaml", null)]
+    [InlineData($"demo/{Checkpoint}/../../../../../evil", null)]
+    [InlineData($"demo/{Checkpoint}/weights.safetensors", "00")]
+    public async Task A_bad_download_gives_no_checkpoint(string name, string? sha256)
     {
-        _cluster.Chunks.AddRange(CannedCluster.File(name, [1, 2, 3], sha256));
+        _cluster.AddFile(name, [1, 2, 3], sha256);
         var target = Path.Combine(_folder, "downloads");
-        foreach (var command in (string[])["checkpoints", "samples"])
-        {
-            var call = await CallAsync([command, "download", "demo/0", "--to", target]);
-
-            Assert.Equal(1, call.Code);
-            Assert.Contains(message, call.Error);
-            Assert.Empty(Directory.GetFileSystemEntries(target));
-        }
+        var call = await CallAsync(["download", "demo/0", "--to", target]);
+        Assert.Equal(1, call.Code);
+        Assert.Mentions(call.Error, name);
+        Assert.StartsWith(".download-", Path.GetFileName(Assert.Single(Directory.GetFileSystemEntries(target))));
     }
 
     private Task<Divco> CallAsync(string[] args) =>

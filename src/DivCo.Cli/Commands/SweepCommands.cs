@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -11,7 +10,7 @@ using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The commands <c>submit</c>, <c>download</c>, <c>watch</c>, <c>get</c>, <c>list</c>, <c>stop</c> and <c>resume</c>.</summary>
+/// <summary>The commands <c>submit</c>, <c>watch</c>, <c>get</c>, <c>list</c>, <c>stop</c> and <c>resume</c>.</summary>
 internal static class SweepCommands
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
@@ -50,26 +49,6 @@ internal static class SweepCommands
                 $"the sweep may have arrived anyway; submit it again with --id {id}, which can't create a duplicate"
             );
         }
-    }
-
-    public static async Task<ExitCode> DownloadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
-    {
-        var (id, results) = (arguments.GetValue(Arguments.Sweep)!, arguments.GetValue(Arguments.ToResults)!);
-        using var connection = NearestServer.Connect(arguments, cancel);
-        var sweep = await connection.GetSweep(id);
-        var files = await new Transfer(connection, terminal, cancel).DownloadAsync(id, results);
-        var folder = Path.Combine(results, id);
-        var remark = sweep.HasEnded() ? "" : $"; the sweep is still {Display.Format(sweep.Status.State)}";
-        terminal.WriteResult(
-            new JsonObject
-            {
-                ["id"] = id,
-                ["path"] = Path.GetFullPath(folder),
-                ["files"] = files,
-            },
-            $"{folder}: {Display.Count(files, "file")}{remark}\nto use its best trial: {Display.Program} generate {folder}"
-        );
-        return ExitCode.Ok;
     }
 
     public static async Task<ExitCode> WatchAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)

@@ -88,13 +88,37 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         return header.Sha256;
     }
 
-    /// <summary>Downloads a sweep and its uploads into a results folder. The sweep's folder appears when all files are complete.</summary>
-    /// <returns>The number of files in the sweep's folder.</returns>
-    public async Task<int> DownloadAsync(string id, string results)
+    /// <summary>Downloads the newest sample picture of a trial, and returns its path.</summary>
+    public async Task<string> DownloadPictureAsync(TrialId trial, string to)
     {
-        var target = Path.Combine(results, id);
-        Download.ThrowIfExists(target);
-        var parts = Directory.CreateDirectory(Path.Combine(results, $".download-{HashName(id)}")).FullName;
+        var picture = await connection.Checkpoints.DownloadSampleAsync(
+            new() { TrialId = $"{trial}" },
+            connection.Deadline
+        );
+        var path = ChooseTarget(to, Path.ChangeExtension(picture.File, ".png"));
+        await File.WriteAllBytesAsync(path, picture.Data.Memory, cancel);
+        return path;
+    }
+
+    /// <inheritdoc cref="DownloadAsync(string, string, string)"/>
+    public Task<(string Path, int Files)> DownloadAsync(Checkpoint checkpoint, string to)
+    {
+        var trial = TrialId.Parse(checkpoint.TrialId);
+        return DownloadAsync(
+            trial.Sweep,
+            Path.Combine(TrialFolders.In("", trial.Index).Checkpoints, checkpoint.Name),
+            to
+        );
+    }
+
+    /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>
+    /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep, with its uploads.</param>
+    /// <returns>The new folder, and the number of its files.</returns>
+    public async Task<(string Path, int Files)> DownloadAsync(string id, string folder, string to)
+    {
+        var source = Path.Combine(id, folder);
+        var target = ChooseTarget(to, source);
+        var parts = Directory.CreateDirectory(Path.Combine(to, $".download-{HashName(source)}")).FullName;
         using var locked = File.Open(
             Path.Combine(parts, "lock"),
             FileMode.OpenOrCreate,
@@ -102,21 +126,38 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             FileShare.None
         );
         HashSet<string> paths = [];
-        await RetryAsync(async () => paths = await ReceiveAsync(id, results, parts));
+        await RetryAsync(async () => paths = await ReceiveAsync(new() { SweepId = id, Folder = folder }, to, parts));
+        if (paths.All(IsUpload))
+        {
+            throw new CommandException(ExitCode.NotFound, $"{source} was deleted meanwhile; run the command again");
+        }
 
         // The parts may include checkpoints that the sweep has dropped since an earlier attempt, so take only the current files.
         var complete = Path.Combine(parts, $"{Guid.NewGuid():N}");
         foreach (var path in paths)
         {
-            var place = Path.Combine(IsUpload(path) ? results : complete, path);
+            var place = Path.Combine(IsUpload(path) ? to : complete, path);
             Directory.CreateDirectory(Path.GetDirectoryName(place)!);
             File.Move(Path.Combine(parts, HashName(path)), place, overwrite: true);
         }
 
-        Directory.Move(Path.Combine(complete, id), target);
+        Directory.Move(Path.Combine(complete, source), target);
         locked.Close(); // NFS can't delete a folder with an open file
         Deletion.Delete(new WorkingFolder(parts));
-        return paths.Count(path => !IsUpload(path));
+        return (target, paths.Count(path => !IsUpload(path)));
+    }
+
+    /// <summary>Creates the folder <paramref name="to"/>, and returns the path in it that has the source's name.</summary>
+    private static string ChooseTarget(string to, string source)
+    {
+        Directory.CreateDirectory(to);
+        var target = Path.Combine(to, Path.GetFileName(source));
+        return Path.Exists(target)
+            ? throw new CommandException(
+                ExitCode.Failed,
+                $"{Display.FormatPath(target)} already exists; remove it, or choose another folder with --to"
+            )
+            : target;
     }
 
     private static bool IsUpload(string path) =>
@@ -126,21 +167,23 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     /// <returns>The paths of the files that are now complete in <paramref name="parts"/>.</returns>
-    private async Task<HashSet<string>> ReceiveAsync(string id, string results, string parts)
+    private async Task<HashSet<string>> ReceiveAsync(FileRequest first, string results, string parts)
     {
+        var source = Path.Combine(first.SweepId, first.Folder);
         HashSet<string> paths = [];
         using var call = connection.Transfers.Download(cancellationToken: cancel);
-        await FileTransfer.Write(call.RequestStream, new() { SweepId = id }, call.ResponseStream, cancel);
+        await FileTransfer.Write(call.RequestStream, first, call.ResponseStream, cancel);
         while (await call.ResponseStream.MoveNext(cancel).WaitAsync(TimeSpan.FromHours(1), cancel))
         {
             var header = call.ResponseStream.Current;
             var isResult =
-                header.File.Split('/', 2) is [var sweep, var inside] && sweep == id && SweepFolder.IsResult(inside);
+                header.File.StartsWith($"{source}/", StringComparison.Ordinal)
+                && SweepFolder.IsResult(header.File.Split('/', 2)[1]);
             if (!isResult && !IsUpload(header.File))
             {
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"the server sent '{Violation.Shorten(header.File)}', which is not a file of {id}"
+                    $"the server sent '{Violation.Shorten(header.File)}', which is not a file of {source}"
                 );
             }
 

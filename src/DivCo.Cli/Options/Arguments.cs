@@ -94,15 +94,6 @@ internal static class Arguments
             "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic; the weights then can't be reproduced bit for bit, and later checkpoints say so",
     };
 
-    public static readonly Argument<string?> CheckpointName = Optional(
-        "name",
-        "Name of the checkpoint, such as step-000200-e1 (default: the last)"
-    );
-    public static readonly Argument<string?> SampleName = Optional(
-        "name",
-        "Name of the picture, such as step-000200.png (default: the last)"
-    );
-
     public static readonly Argument<string> Checkpoint = new("checkpoint")
     {
         Description =
@@ -225,20 +216,6 @@ internal static class Arguments
     {
         Description = "Output folder, new or empty (default: named after the command)",
         HelpName = "folder",
-    };
-
-    public static readonly Option<string> To = new("--to")
-    {
-        Description = "Folder to download into",
-        HelpName = "folder",
-        DefaultValueFactory = _ => ".",
-    };
-
-    public static readonly Option<string> ToResults = new("--to")
-    {
-        Description = "Results folder to download into",
-        HelpName = "folder",
-        DefaultValueFactory = _ => UsualResults,
     };
 
     public static readonly Option<string> CertificateFolder = new("--to")

@@ -78,10 +78,6 @@ internal static class Display
     public static string AdviseDownload(Sweep sweep) =>
         $"to get its checkpoints and pictures: {Program} download {sweep.Id}";
 
-    /// <summary>Returns the path of a result if this machine has it. Otherwise returns the command that fetches it.</summary>
-    public static string FormatResult(string path, string trial) =>
-        System.IO.Path.Exists(path) ? FormatPath(path) : $"on the cluster: {Program} download {trial.Split('/')[0]}";
-
     /// <summary>Returns the relative path from the current folder if it's shorter. Otherwise, returns the path unchanged.</summary>
     public static string FormatPath(string path)
     {

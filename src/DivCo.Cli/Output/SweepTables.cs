@@ -252,7 +252,7 @@ internal static class SweepTables
             _ => "",
         };
 
-    private static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.EnergyDistance;
+    public static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.EnergyDistance;
 
     /// <summary>Returns the reason for a trial's state, and whether it has collapsed. Empty if there is nothing to report.</summary>
     /// <param name="isNormal">True to leave out the reason for the state. For a successful trial, it's always left out.</param>

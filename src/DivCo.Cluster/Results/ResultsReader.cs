@@ -59,9 +59,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
         {
             HistoryRequest history => GetFiles(history.TrialId).ReadReports(history.AfterStep, cancel),
             LogsRequest logs => GetFiles(logs.TrialId).ReadLog(),
-            DownloadSampleRequest sample => GetFiles(sample.TrialId).ReadSample(sample, cancel),
-            DownloadCheckpointRequest download => GetFiles(download.TrialId)
-                .ReadCheckpoint(download.Name, () => Task.FromResult(ListCheckpoints(download.TrialId)), cancel),
             _ => throw NeedsServer(),
         };
         return new(
@@ -131,6 +128,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
             {
                 Checkpoints = { ListCheckpoints(checkpoints.TrialId) },
             },
+            DownloadSampleRequest sample => GetFiles(sample.TrialId).ReadSample(sample),
             GetAccessRequest => new Access { Name = Environment.UserName, Role = "viewer" },
             ListSamplesRequest samples => new ListSamplesResponse
             {

@@ -52,7 +52,7 @@ public sealed class ResultsReaderTests : IDisposable
         Save(step: 30, epoch: 1);
         var newest = Save(step: 27, epoch: 2);
 
-        var listed = await Read<ListCheckpointsResponse>("checkpoints", "list", "photos-1/0");
+        var listed = await Read<ListCheckpointsResponse>("checkpoints", "photos-1/0");
         Assert.Equal(["step-000020-e1", "step-000027-e2"], listed.Checkpoints.Select(checkpoint => checkpoint.Name));
         var trial = await Read<Trial>("get", "photos-1/0");
         Assert.Equal((27, newest.Path), (trial.Step, trial.Checkpoint.Path));
@@ -82,11 +82,7 @@ public sealed class ResultsReaderTests : IDisposable
     public async Task A_damaged_evaluation_does_not_hide_its_checkpoint()
     {
         Write("trials/0/checkpoints/step-000020-e1/evaluation.json", "{\"metrics\":");
-        Assert.Contains(
-            "step-000020-e1",
-            (await Call("checkpoints", "list", "photos-1/0")).Out,
-            StringComparison.Ordinal
-        );
+        Assert.Contains("step-000020-e1", (await Call("checkpoints", "photos-1/0")).Out, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -110,12 +106,7 @@ public sealed class ResultsReaderTests : IDisposable
             StringComparison.Ordinal
         );
         Assert.StartsWith("photos-1/0 running\n", (await Call("why", "photos-1/0")).Out, StringComparison.Ordinal);
-        Assert.Contains(
-            "step-000020-e1",
-            (await Call("checkpoints", "list", "photos-1/0")).Out,
-            StringComparison.Ordinal
-        );
-        Assert.Contains("step-000020.png", (await Call("samples", "list", "photos-1/0")).Out, StringComparison.Ordinal);
+        Assert.Contains("step-000020-e1", (await Call("checkpoints", "photos-1/0")).Out, StringComparison.Ordinal);
         Assert.Equal(
             "step,at,loss_d,loss_g\n10,2026-01-02T03:04:05.0000000+00:00,NaN,2\n",
             (await Call("history", "photos-1/0")).Out

@@ -23,10 +23,7 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
         Of("divco.v1.SweepService/Stop", new StopRequest { Id = Trial }),
         Of("divco.v1.SweepService/Resume", new ResumeRequest { Id = Trial }),
         Of("divco.v1.CheckpointService/List", new ListCheckpointsRequest { TrialId = Trial }),
-        Of(
-            "divco.v1.CheckpointService/Download",
-            new DownloadCheckpointRequest { TrialId = Trial, Name = "step-000200-e1" }
-        ),
+        Of("divco.v1.TransferService/Download", new FileRequest { SweepId = "nobody", Folder = "trials/0/../../.." }),
         Of("divco.v1.CheckpointService/ListSamples", new ListSamplesRequest { TrialId = Trial }),
         Of(
             "divco.v1.CheckpointService/DownloadSample",

@@ -144,7 +144,7 @@ public sealed class BadInputTests
         var server = await scenario.Server("only", devices: 2);
         var spec = scenario.Write("tiny.yaml", Specs.Tiny());
         (await scenario.Run("get", "nobody")).MustEndWith(3);
-        (await scenario.Run("samples", "list", "nobody/0")).MustEndWith(3);
+        (await scenario.Run("checkpoints", "nobody/0")).MustEndWith(3);
         (await scenario.Run("submit", spec, "--id", "taken")).MustSucceed();
         (await scenario.Run("submit", spec, "--id", "taken")).MustSucceed();
         (

@@ -154,32 +154,41 @@ public sealed class CheckpointUseTests
         );
         await sweep.WaitForCheckpoint(5);
         var cancel = TestContext.Current.CancellationToken;
-        using var download = new CheckpointService.CheckpointServiceClient(server.Calls).Download(
-            new DownloadCheckpointRequest { TrialId = $"{sweep.Id}/0" },
+        using var download = new TransferService.TransferServiceClient(server.Calls).Download(
             cancellationToken: cancel
         );
-        Assert.True(await download.ResponseStream.MoveNext(cancel));
-        Assert.Equal("manifest.json", download.ResponseStream.Current.File);
-        var manifest = JsonSerializer.Deserialize<JsonElement>(download.ResponseStream.Current.Data.Span);
-        var name = $"step-{manifest.GetProperty("step").GetInt32():000000}-e{manifest.GetProperty("epoch").GetInt32()}";
-        await Deadline.Until("the trial to drop what is being sent", () =>
-            !CheckpointFiles.Names(scenario, sweep.Id).Contains(name)
-        );
-
-        Dictionary<string, (FileChunk Last, List<byte> Bytes)> files = [];
+        await download.RequestStream.WriteAsync(new() { SweepId = sweep.Id, Folder = "trials/0/checkpoints" }, cancel);
+        Dictionary<string, (FileChunk Header, List<byte> Bytes)> files = [];
+        string? name = null;
         while (await download.ResponseStream.MoveNext(cancel))
         {
-            var chunk = download.ResponseStream.Current;
-            files[chunk.File] = (chunk, [.. files.GetValueOrDefault(chunk.File).Bytes ?? [], .. chunk.Data.Span]);
+            name ??= Path.GetFileName(Path.GetDirectoryName(download.ResponseStream.Current.File))!;
+            if (!download.ResponseStream.Current.File.Contains(name, StringComparison.Ordinal))
+            {
+                break;
+            }
+
+            await Deadline.Until("the trial to drop what is being sent", () =>
+                !CheckpointFiles.Names(scenario, sweep.Id).Contains(name)
+            );
+            var (header, bytes) = (download.ResponseStream.Current, new List<byte>());
+            files[Path.GetFileName(header.File)] = (header, bytes);
+            await download.RequestStream.WriteAsync(new() { Offset = 0 }, cancel);
+            while (bytes.Count < (int)header.Size && await download.ResponseStream.MoveNext(cancel))
+            {
+                bytes.AddRange(download.ResponseStream.Current.Data.Span);
+            }
+
+            await download.RequestStream.WriteAsync(new() { Offset = header.Size }, cancel);
         }
 
         // A checkpoint gets samples.json after its weights, so the download may begin without that file.
         Assert.Equal(
-            ["optimizer.safetensors", "trial.json", "weights.safetensors"],
+            ["manifest.json", "optimizer.safetensors", "trial.json", "weights.safetensors"],
             files.Keys.Except(["samples.json"]).Order(StringComparer.Ordinal)
         );
         Assert.All(files.Values, file =>
-            Assert.Equal(file.Last.Sha256, Convert.ToHexStringLower(SHA256.HashData(file.Bytes.ToArray())))
+            Assert.Equal(file.Header.Sha256, Convert.ToHexStringLower(SHA256.HashData(file.Bytes.ToArray())))
         );
     }
 

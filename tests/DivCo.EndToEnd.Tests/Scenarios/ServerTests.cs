@@ -1,6 +1,6 @@
-using System.Security.Cryptography;
-using System.Text.Json;
 using DivCo.EndToEnd.Tests.Processes;
+using DivCo.Protocol.V1;
+using Grpc.Core;
 using Grpc.Health.V1;
 using Grpc.Net.Client;
 using Grpc.Reflection.V1Alpha;
@@ -80,18 +80,12 @@ public sealed class ServerTests
         );
         var target = Path.Combine(scenario.Folder, "downloads");
 
-        var checkpoint = await scenario.Run("checkpoints", "download", "files/0", "--to", target, "--output", "json");
-        checkpoint.MustSucceed();
-        MustBeCopies(
-            Directory.GetFiles(trial.Checkpoint.Path),
-            Path.Combine(target, trial.Checkpoint.Name),
-            checkpoint.Json
-        );
+        (await scenario.Run("download", "files/0", "--to", target)).MustSucceed();
+        MustBeCopies(Directory.GetFiles(trial.Checkpoint.Path), Path.Combine(target, trial.Checkpoint.Name));
         CheckpointFiles.MustVerify(Path.Combine(target, trial.Checkpoint.Name));
 
-        var sample = await scenario.Run("samples", "download", "files/0", "--to", target, "--output", "json");
-        sample.MustSucceed();
-        MustBeCopies([trial.Sample], target, sample.Json);
+        (await scenario.Run("download", "files/0", "--picture", "--to", target)).MustSucceed();
+        MustBeCopies([trial.Sample], target);
 
         // The names in requests only select existing files of the trial. Any other path must be refused.
         foreach (
@@ -104,8 +98,22 @@ public sealed class ServerTests
                 ]
         )
         {
-            (await scenario.Run("checkpoints", "download", "files/0", name, "--to", target)).MustEndWith(3);
-            (await scenario.Run("samples", "download", "files/0", name, "--to", target)).MustEndWith(3);
+            var cancel = TestContext.Current.CancellationToken;
+            var picture = await Assert.ThrowsAsync<RpcException>(async () =>
+                await new CheckpointService.CheckpointServiceClient(server.Calls).DownloadSampleAsync(
+                    new() { TrialId = "files/0", Name = name },
+                    cancellationToken: cancel
+                )
+            );
+            using var call = new TransferService.TransferServiceClient(server.Calls).Download(
+                cancellationToken: cancel
+            );
+            await call.RequestStream.WriteAsync(
+                new() { SweepId = "files", Folder = $"trials/0/checkpoints/{name}" },
+                cancel
+            );
+            var folder = await Assert.ThrowsAsync<RpcException>(() => call.ResponseStream.MoveNext(cancel));
+            Assert.Equal((StatusCode.NotFound, StatusCode.NotFound), (picture.StatusCode, folder.StatusCode));
         }
     }
 
@@ -154,22 +162,8 @@ public sealed class ServerTests
         );
     }
 
-    private static void MustBeCopies(string[] originals, string folder, JsonElement answer)
-    {
-        var told = answer
-            .GetProperty("files")
-            .EnumerateArray()
-            .ToDictionary(
-                file => file.GetProperty("path").GetString()!,
-                file => file.GetProperty("sha256").GetString()
-            );
-        Assert.Equal(originals.Length, told.Count);
-        foreach (var original in originals)
-        {
-            var copy = Path.Combine(folder, Path.GetFileName(original));
-            var bytes = File.ReadAllBytes(original);
-            Assert.Equal(bytes, File.ReadAllBytes(copy));
-            Assert.Equal(Convert.ToHexStringLower(SHA256.HashData(bytes)), told[copy]);
-        }
-    }
+    private static void MustBeCopies(string[] originals, string folder) =>
+        Assert.All(originals, file =>
+            Assert.Equal(File.ReadAllBytes(file), File.ReadAllBytes(Path.Combine(folder, Path.GetFileName(file))))
+        );
 }

@@ -8,6 +8,23 @@ namespace DivCo.Cli.Commands;
 /// <summary>The best of the checkpoints that a trial has kept, by the metric of its sweep.</summary>
 internal static class BestCheckpoint
 {
+    /// <summary>Returns the checkpoint that an address means. If that's a trial's last one, mentions a better one.</summary>
+    public static async Task<Checkpoint> ChooseAsync(ClusterApi cluster, CheckpointAddress address, Terminal terminal)
+    {
+        var sweep = await cluster.GetSweep(address.Sweep);
+        var trial = address.ChooseTrial(sweep).ToString();
+        var all = await cluster.ListCheckpoints(trial);
+        var chosen = address.Choose(trial, all, sweep.Spec.Metric);
+        terminal.WriteRemark($"using step {chosen.Step} of {trial}");
+        MentionTies(address, sweep, all, chosen, terminal.WriteRemark);
+        if (address.Step is null)
+        {
+            Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
+        }
+
+        return chosen;
+    }
+
     /// <summary>Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.</summary>
     public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
     {

@@ -240,27 +240,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         using var connection = results is null
             ? NearestServer.Connect(arguments, cancel)
             : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-        var sweep = await connection.GetSweep(address.Sweep);
-        var trial = address.ChooseTrial(sweep).ToString();
-        var all = await connection.ListCheckpoints(trial);
-        var chosen = address.Choose(trial, all, sweep.Spec.Metric);
-        terminal.WriteRemark($"using step {chosen.Step} of {trial}");
-        BestCheckpoint.MentionTies(address, sweep, all, chosen, terminal.WriteRemark);
-        if (address.Step is null)
-        {
-            BestCheckpoint.Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
-        }
-
-        if (connection.Folder is not null)
-        {
-            return (chosen.Path, null);
-        }
-
-        using var call = connection.Checkpoints.Download(
-            new() { TrialId = trial, Name = chosen.Name },
-            cancellationToken: cancel
-        );
-        await Download.ToNewFolderAsync(call.ResponseStream, temporary, chosen.Name, cancel);
-        return (Path.Combine(temporary, chosen.Name), chosen.Path);
+        var chosen = await BestCheckpoint.ChooseAsync(connection, address, terminal);
+        return connection.Folder is null
+            ? ((await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path, chosen.Path)
+            : (chosen.Path, null);
     }
 }

@@ -16,35 +16,13 @@ internal sealed class CheckpointService(IGrainFactory grains, ServerOptions opti
         ServerCallContext context
     ) => new() { Checkpoints = { await GetCheckpoints(request.TrialId) } };
 
-    public override async Task Download(
-        DownloadCheckpointRequest request,
-        IServerStreamWriter<FileChunk> responseStream,
-        ServerCallContext context
-    )
-    {
-        var files = await GetFiles(request.TrialId);
-        var chunks = files.ReadCheckpoint(
-            request.Name,
-            () => GetCheckpoints(request.TrialId),
-            context.CancellationToken
-        );
-        await responseStream.WriteAll(chunks, context.CancellationToken);
-    }
-
     public override async Task<ListSamplesResponse> ListSamples(
         ListSamplesRequest request,
         ServerCallContext context
     ) => new() { Samples = { (await GetFiles(request.TrialId)).ListSamples() } };
 
-    public override async Task DownloadSample(
-        DownloadSampleRequest request,
-        IServerStreamWriter<FileChunk> responseStream,
-        ServerCallContext context
-    )
-    {
-        var files = await GetFiles(request.TrialId);
-        await responseStream.WriteAll(files.ReadSample(request, context.CancellationToken), context.CancellationToken);
-    }
+    public override async Task<FileChunk> DownloadSample(DownloadSampleRequest request, ServerCallContext context) =>
+        (await GetFiles(request.TrialId)).ReadSample(request);
 
     private async Task<IReadOnlyList<Checkpoint>> GetCheckpoints(string trialId)
     {

@@ -88,7 +88,7 @@ internal sealed class SweepService(
             var sweep = await GetCoordinator(id)
                 .Get(withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
                 ?? throw ApiErrors.NotFound(id);
-            var ended = HasEnded(sweep.Status.State);
+            var ended = sweep.HasEnded();
             if (ended)
             {
                 sweep.Status.Warning = await GetCoordinator(id).WaitForResults();
@@ -120,19 +120,14 @@ internal sealed class SweepService(
         HistoryRequest request,
         IServerStreamWriter<MetricsReport> responseStream,
         ServerCallContext context
-    )
-    {
-        var id = Parse(request.TrialId);
-        var files = GetFiles(id);
-        return Follow(context, async () =>
-        {
-            // Read the state before the file: once a trial has ended, all its reports are in the file.
-            var trial = await FindTrial(id);
-            var reports = files.ReadReports(request.AfterStep, context.CancellationToken);
-            await responseStream.WriteAll(reports, context.CancellationToken);
-            return !request.Follow || HasEnded(trial.State);
-        });
-    }
+    ) =>
+        SendLines(
+            request.TrialId,
+            request.Follow,
+            files => files.ReadReports(request.AfterStep, context.CancellationToken),
+            responseStream,
+            context
+        );
 
     public override Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
         Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial));
@@ -225,15 +220,29 @@ internal sealed class SweepService(
         LogsRequest request,
         IServerStreamWriter<LogLine> responseStream,
         ServerCallContext context
+    ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+
+    /// <summary>Sends the lines of one of a trial's files. With <paramref name="follows"/>, continues until the trial has ended.</summary>
+    private Task SendLines<T>(
+        string trialId,
+        bool follows,
+        Func<TrialFiles, IAsyncEnumerable<T>> read,
+        IServerStreamWriter<T> stream,
+        ServerCallContext context
     )
     {
-        var id = Parse(request.TrialId);
-        var files = GetFiles(id);
+        var id = Parse(trialId);
+        var files = new TrialFiles(id, options.GetTrialFolders(id));
         return Follow(context, async () =>
         {
+            // Read the state before the file: once a trial has ended, all its lines are in the file.
             var trial = await FindTrial(id);
-            await responseStream.WriteAll(files.ReadLog(), context.CancellationToken);
-            return !request.Follow || HasEnded(trial.State);
+            await foreach (var line in read(files))
+            {
+                await stream.WriteAsync(line, context.CancellationToken);
+            }
+
+            return !follows || trial.State.HasEnded();
         });
     }
 
@@ -292,12 +301,8 @@ internal sealed class SweepService(
     private async Task<Trial> FindTrial(TrialId id) =>
         await GetCoordinator(id.Sweep).Trial(id.Index) ?? throw ApiErrors.NotFound(id.ToString());
 
-    private TrialFiles GetFiles(TrialId id) => new(id, options.GetTrialFolders(id));
-
     private static TrialId Parse(string id) =>
         TrialId.TryParse(id, out var trial) ? trial : throw ApiErrors.NotFound(id);
-
-    private static bool HasEnded(State state) => state is State.Stopped or State.Succeeded or State.Failed;
 
     private static string RequireValidId(string id) => SweepId.IsValid(id) ? id : throw ApiErrors.NotFound(id);
 

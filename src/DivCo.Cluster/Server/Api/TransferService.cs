@@ -10,7 +10,7 @@ using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>The gRPC service that receives networks and images, and sends whole sweeps.</summary>
+/// <summary>The gRPC service that receives networks and images, and sends results.</summary>
 internal sealed class TransferService(IGrainFactory grains, ServerOptions options, UploadFolder uploads)
     : Protocol.V1.TransferService.TransferServiceBase
 {
@@ -62,22 +62,26 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
     )
     {
         var cancel = context.CancellationToken;
-        var id = (await FileTransfer.Next(requestStream, _firstTimeout, cancel)).SweepId;
-        if (!SweepId.IsValid(id) || !await grains.GetGrain<ICoordinatorGrain>(id).FlushFiles())
+        var first = await FileTransfer.Next(requestStream, _firstTimeout, cancel);
+        var (id, isWhole) = (first.SweepId, first.Folder == "");
+        var isValid = SweepId.IsValid(id) && (isWhole || SweepFolder.IsResult(first.Folder));
+        if (!isValid || !await grains.GetGrain<ICoordinatorGrain>(id).FlushFiles())
         {
-            throw ApiErrors.NotFound(Violation.Shorten(id));
+            throw ApiErrors.NotFound(Violation.Shorten(Path.Join(id, first.Folder)));
         }
 
         // Submitters can train on these images anyway, but viewers must not get them.
         var folder = options.GetSweepFolder(id);
         var used =
-            AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer ? uploads.FindUsed([folder]) : [];
-        var paths = new SweepFolder(folder).ListResults().Concat(used.Select(uploads.PathOf));
+            isWhole && AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer
+                ? uploads.FindUsed([folder])
+                : [];
+        var paths = new SweepFolder(folder).ListResults(first.Folder).Concat(used.Select(uploads.PathOf));
 
         // Open the files of a checkpoint together, because a running sweep may delete it. Then it's left out as a whole.
         foreach (var batch in paths.GroupBy(Path.GetDirectoryName).SelectMany(inFolder => inFolder.Chunk(50)))
         {
-            var files = TrialFiles.OpenAll(() => batch) ?? [];
+            var files = OpenAll(batch) ?? [];
             try
             {
                 foreach (var file in files)
@@ -96,6 +100,26 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
                 files.ForEach(file => file.Dispose());
             }
         }
+    }
+
+    /// <summary>Opens some files, which other processes can still delete or extend. Null if one of them or their folder is missing.</summary>
+    private static List<FileStream>? OpenAll(string[] paths)
+    {
+        List<FileStream> files = [];
+        try
+        {
+            foreach (var path in paths)
+            {
+                files.Add(File.Open(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete));
+            }
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            files.ForEach(file => file.Dispose());
+            return null;
+        }
+
+        return files;
     }
 
     private static RpcException Refused(string reason) => new(new Status(StatusCode.FailedPrecondition, reason));

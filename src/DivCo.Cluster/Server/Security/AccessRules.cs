@@ -25,7 +25,6 @@ internal static class AccessRules
         ["/divco.v1.TransferService/Upload"] = AccessRole.Submitter,
         ["/divco.v1.TransferService/Download"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/List"] = AccessRole.Viewer,
-        ["/divco.v1.CheckpointService/Download"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/ListSamples"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/DownloadSample"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/ListDevices"] = AccessRole.Viewer,

@@ -1,0 +1,65 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
+using DivCo.Protocol;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco download</c>: fetches a whole sweep, one checkpoint or one picture. Never overwrites anything.</summary>
+internal static class DownloadCommand
+{
+    public static readonly Argument<string> Address = new("id")
+    {
+        Description =
+            "<sweep> for all its results; <sweep>/<index> for a trial's last checkpoint; add @<step> or @best for another one",
+    };
+
+    public static readonly Option<bool> Picture = new("--picture")
+    {
+        Description = "Download only the newest sample picture of the trial, or of the sweep's best trial",
+    };
+
+    public static readonly Option<string?> To = new("--to")
+    {
+        Description = "Folder to download into (default: results for a sweep, otherwise the current folder)",
+        HelpName = "folder",
+    };
+
+    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var (id, isPicture) = (arguments.GetValue(Address)!, arguments.GetValue(Picture));
+        if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not null))
+        {
+            var steps = isPicture ? "without @" : "optionally with @<step> or @best";
+            throw new CommandException(
+                ExitCode.Usage,
+                $"'{id}' is not a valid id; expected <sweep> or <sweep>/<index>, {steps}"
+            );
+        }
+
+        using var connection = NearestServer.Connect(arguments, cancel);
+        var (sweep, transfer) = (await connection.GetSweep(address.Sweep), new Transfer(connection, terminal, cancel));
+        var isWhole = SweepId.IsValid(id) && !isPicture;
+        var to = arguments.GetValue(To) ?? (isWhole ? Arguments.UsualResults : ".");
+        var (path, files) = (isWhole, isPicture) switch
+        {
+            (true, _) => await transfer.DownloadAsync(id, folder: "", to),
+            (_, true) => (await transfer.DownloadPictureAsync(address.ChooseTrial(sweep), to), 1),
+            _ => await transfer.DownloadAsync(await BestCheckpoint.ChooseAsync(connection, address, terminal), to),
+        };
+        var remark = sweep.HasEnded() ? "" : $"; the sweep is still {Display.Format(sweep.Status.State)}";
+        var advice = isWhole ? $"\nto use its best trial: {Display.Program} generate {path}" : "";
+        terminal.WriteResult(
+            new
+            {
+                id,
+                path = Path.GetFullPath(path),
+                files,
+            },
+            $"{path}: {Display.Count(files, "file")}{remark}{advice}"
+        );
+        return ExitCode.Ok;
+    }
+}
