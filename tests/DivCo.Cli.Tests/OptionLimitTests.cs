@@ -76,8 +76,7 @@ public sealed class OptionLimitTests : IDisposable
         ServerConfiguration Configure(double value) =>
             new(
                 [new(key, $"{value}"), new("devices", "sim:1024"), new("sim_step", "600s")],
-                new Dictionary<string, string?>(),
-                file: null
+                new Dictionary<string, string?>()
             );
     }
 

@@ -5,19 +5,12 @@ using DivCo.Cluster.Options;
 
 namespace DivCo.Cli.Options;
 
-/// <summary>A command that takes the settings of a server. Every setting can also come from the environment or from a file.</summary>
+/// <summary>A command that takes the settings of a server. Every setting can also come from the environment.</summary>
 internal sealed class ServerCommand(string name, string description) : Command(name, description)
 {
-    private static readonly Option<string?> _config = new("--config")
-    {
-        Description = "JSON file of settings, with keys such as api_port; can also be set with DIVCO_SERVER_CONFIG",
-        HelpName = "file",
-    };
-
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()
     {
-        Add(_config);
         foreach (var setting in Setting.All)
         {
             var help = setting.Default is null ? setting.Description : $"{setting.Description} [{setting.Default}]";
@@ -39,11 +32,7 @@ internal sealed class ServerCommand(string name, string description) : Command(n
             .GetEnvironmentVariables()
             .Keys.Cast<string>()
             .ToDictionary(name => name, Environment.GetEnvironmentVariable);
-        var file = parsed.GetValue(_config)
-            ?? (
-                environment.GetValueOrDefault(ServerConfiguration.FileVariable) is { Length: > 0 } named ? named : null
-            );
-        return new ServerConfiguration([.. typed], environment, file);
+        return new ServerConfiguration(typed, environment);
     }
 
     /// <exception cref="CommandException">Some settings are invalid. It has an error for each.</exception>

@@ -4,9 +4,8 @@ using System.ComponentModel.DataAnnotations;
 namespace DivCo.Cluster.Options;
 
 /// <summary>
-/// All settings of a server with their defaults. Each setting can come from a flag (<c>--api-port</c>), an environment variable
-/// (<c>DIVCO_SERVER_API_PORT</c>) or a key of the file that <c>--config</c> names (<c>api_port</c>). Help and <c>--print-config</c> list the
-/// settings in the order of this class.
+/// All settings of a server with their defaults. Each setting can come from a flag (<c>--api-port</c>) or an environment variable
+/// (<c>DIVCO_SERVER_API_PORT</c>). Help and <c>--print-config</c> list the settings in the order of this class.
 /// </summary>
 internal sealed class ServerSettings
 {

@@ -10,21 +10,24 @@ public sealed class ServerConfigurationTests : IDisposable
     private readonly TemporaryFolder _folder = new();
 
     [Fact]
-    public void Arguments_override_the_environment_the_file_and_the_default()
+    public void Arguments_override_the_environment_and_the_default()
     {
-        var file = File("""{"api_port": 1, "admin_port": 2, "silo_port": 3, "insecure": true, "datasets": "here"}""");
         Dictionary<string, string?> environment = new()
         {
             ["DIVCO_SERVER_API_PORT"] = "4",
             ["DIVCO_SERVER_ADMIN_PORT"] = "5",
             ["DIVCO_SERVER_SILO_PORT"] = "",
+            ["DIVCO_SERVER_INSECURE"] = "true",
             ["DIVCO_DATA"] = "there",
         };
-        var configuration = new ServerConfiguration([new("api_port", "6")], environment, file);
+        var configuration = new ServerConfiguration([new("api_port", "6")], environment);
 
         Assert.Empty(configuration.Errors);
         var settings = configuration.Settings;
-        Assert.Equal((6, 5, 3, 7401), (settings.ApiPort, settings.AdminPort, settings.SiloPort, settings.ExchangePort));
+        Assert.Equal(
+            (6, 5, 7403, 7401),
+            (settings.ApiPort, settings.AdminPort, settings.SiloPort, settings.ExchangePort)
+        );
         Assert.Equal((true, false, "there"), (settings.Insecure, settings.Metrics, settings.Datasets));
         var printed = configuration
             .Print()
@@ -34,26 +37,26 @@ public sealed class ServerConfigurationTests : IDisposable
         Assert.Equal(Setting.All.Count, printed.Count);
         Assert.Contains("--api-port 6 --api-port", printed);
         Assert.Contains("--admin-port 5 DIVCO_SERVER_ADMIN_PORT", printed);
-        Assert.Contains($"--silo-port 3 {file}: silo_port", printed);
+        Assert.Contains("--silo-port 7403 default", printed);
         Assert.Contains("--exchange-port 7401 default", printed);
         Assert.Contains("--storage folder default", printed);
         Assert.Contains("--tls (none) default", printed);
     }
 
-    /// <summary>Each error says where the wrong value comes from, such as a file or an environment variable.</summary>
+    /// <summary>Each error says where the wrong value comes from, such as an environment variable.</summary>
     [Fact]
     public void Every_value_that_is_not_allowed_is_told_with_its_source()
     {
-        var file = File("""{"admin_port": -1, "metrics": "perhaps"}""");
         Dictionary<string, string?> environment = new()
         {
             ["DIVCO_SERVER_ROLE"] = "boss",
+            ["DIVCO_SERVER_ADMIN_PORT"] = "-1",
+            ["DIVCO_SERVER_METRICS"] = "perhaps",
             ["DIVCO_SERVER_STORAGE"] = "7",
         };
         var errors = new ServerConfiguration(
             [new("api_port", "many"), new("name", ""), new("parent_pid", "0")],
-            environment,
-            file
+            environment
         ).Errors;
         Assert.Equivalent(
             (string[])
@@ -61,38 +64,13 @@ public sealed class ServerConfigurationTests : IDisposable
                     "--api-port many: must be from 0 to 65535",
                     "--name '': must be 1 to 40 characters from a-z, 0-9 and -",
                     "--parent-pid 0: must be the id of a process",
-                    $"{file}: admin_port -1: must be from 0 to 65535",
-                    $"{file}: metrics perhaps: must be true or false",
+                    "DIVCO_SERVER_ADMIN_PORT=-1: must be from 0 to 65535",
+                    "DIVCO_SERVER_METRICS=perhaps: must be true or false",
                     "DIVCO_SERVER_ROLE=boss: must be all, silo or gateway",
                     "DIVCO_SERVER_STORAGE=7: must be folder or redis",
                 ],
             errors,
             strict: true
-        );
-    }
-
-    [Fact]
-    public void Every_error_of_a_file_is_told_with_the_nearest_key()
-    {
-        var file = File("""{"api_prt": 1, "devices": ["cpu"], "name": "a"}""");
-        Assert.Collection(
-            new ServerConfiguration([], _noVariables, file).Errors,
-            error => Assert.Mentions(error, file, "api_prt", "api_port"),
-            error => Assert.Mentions(error, file, "devices", "string", "number")
-        );
-        foreach (var broken in (string[])["{", "[1]", """{"name": "a", "name": "b"}"""])
-        {
-            Assert.Contains(
-                "cannot be read",
-                Assert.Single(new ServerConfiguration([], _noVariables, File(broken)).Errors),
-                StringComparison.Ordinal
-            );
-        }
-
-        Assert.Contains(
-            "--config /nowhere",
-            Assert.Single(new ServerConfiguration([], _noVariables, "/nowhere").Errors),
-            StringComparison.Ordinal
         );
     }
 
@@ -107,15 +85,14 @@ public sealed class ServerConfigurationTests : IDisposable
         {
             [variable] = "1",
             ["DIVCO_SERVER"] = "https://a-client-s-setting",
-            ["DIVCO_SERVER_CONFIG"] = "",
         };
-        Assert.Mentions(Assert.Single(new ServerConfiguration([], environment, null).Errors), variable, hint);
+        Assert.Mentions(Assert.Single(new ServerConfiguration([], environment).Errors), variable, hint);
     }
 
     [Fact]
     public void A_secret_is_shown_neither_in_the_list_nor_in_an_error()
     {
-        var configuration = new ServerConfiguration([new("redis", "host:6379,password=hunter2")], _noVariables, null);
+        var configuration = new ServerConfiguration([new("redis", "host:6379,password=hunter2")], _noVariables);
         Assert.Contains("--redis", configuration.Print(), StringComparison.Ordinal);
         Assert.DoesNotContain("hunter2", configuration.Print(), StringComparison.Ordinal);
         Assert.Null(ServerOptionsRules.Resolve(configuration));
@@ -205,13 +182,6 @@ public sealed class ServerConfigurationTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    private string File(string text)
-    {
-        var path = Path.Combine(_folder.Path, $"{Guid.NewGuid()}.json");
-        System.IO.File.WriteAllText(path, text);
-        return path;
-    }
-
     private ServerConfiguration Typed(params (string Key, string Text)[] typed)
     {
         var all = typed.ToDictionary(one => one.Key, one => (string?)one.Text);
@@ -222,6 +192,6 @@ public sealed class ServerConfigurationTests : IDisposable
 
         all.TryAdd("data", Path.Combine(_folder.Path, "data"));
         all.TryAdd("results", Path.Combine(_folder.Path, "results"));
-        return new ServerConfiguration(all, _noVariables, null);
+        return new ServerConfiguration(all, _noVariables);
     }
 }

@@ -55,7 +55,7 @@ public sealed class SimulationTests
             typed[name] = text;
         }
 
-        var configuration = new ServerConfiguration(typed, new Dictionary<string, string?>(), file: null);
+        var configuration = new ServerConfiguration(typed, new Dictionary<string, string?>());
         return (ServerOptionsRules.Resolve(configuration), configuration.Errors);
     }
 }
