@@ -56,6 +56,17 @@ internal sealed class ServerConfiguration
         _errors.Add($"{start}{Show(setting)}: {reason}");
     }
 
+    /// <summary>Adds the same error for each of these settings that the user has given.</summary>
+    public void RefuseGiven(string reason, params string[] names)
+    {
+        foreach (
+            var setting in Setting.All.Where(one => names.Contains(one.Property.Name) && Find(one).Origin != "default")
+        )
+        {
+            AddError(setting.Property.Name, reason);
+        }
+    }
+
     /// <summary>Adds an error that isn't about the value of a single setting.</summary>
     public void AddError(string error) => _errors.Add(error);
 

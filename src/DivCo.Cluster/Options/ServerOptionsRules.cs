@@ -15,7 +15,7 @@ internal static class ServerOptionsRules
     {
         var settings = configuration.Settings;
         var redis = RedisOf(configuration);
-        var tls = TlsOf(configuration);
+        var tls = settings.Tls is { } certificates ? TlsFiles.InFolder(certificates) : null;
         var tokens = TokensOf(configuration);
         var addresses = ListenAddresses.Resolve(
             configuration,
@@ -70,7 +70,7 @@ internal static class ServerOptionsRules
 
         if (options is { Job: not null } and ({ Tls: null } or { Redis: not null } or { Role: ServerRole.Gateway }))
         {
-            configuration.AddError(nameof(settings.Job), "requires --tls, --storage folder, and --role all or silo");
+            configuration.AddError(nameof(settings.Job), "requires --tls, no --redis, and --role all or silo");
         }
 
         if (settings.Leader is not null && options is not { Job: not null, Leader.Scheme: "https" })
@@ -120,30 +120,14 @@ internal static class ServerOptionsRules
     private static RedisSettings? RedisOf(ServerConfiguration configuration)
     {
         var settings = configuration.Settings;
-        if (settings.Storage == StorageKind.Folder)
-        {
-            foreach (
-                var (name, value) in ((string, string?)[])
-                    [
-                        (nameof(settings.Redis), settings.Redis),
-                        (nameof(settings.RedisUser), settings.RedisUser),
-                        (nameof(settings.RedisPasswordFile), settings.RedisPasswordFile),
-                        (nameof(settings.RedisCa), settings.RedisCa),
-                    ]
-            )
-            {
-                if (value is not null)
-                {
-                    configuration.AddError(name, "requires --storage redis");
-                }
-            }
-
-            return null;
-        }
-
         if (string.IsNullOrEmpty(settings.Redis))
         {
-            configuration.AddError(nameof(settings.Storage), "needs --redis as well, such as --redis redis:6379");
+            configuration.RefuseGiven(
+                "requires --redis",
+                nameof(settings.RedisUser),
+                nameof(settings.RedisPasswordFile),
+                nameof(settings.RedisCa)
+            );
             return null;
         }
 
@@ -158,37 +142,6 @@ internal static class ServerOptionsRules
         }
 
         return redis;
-    }
-
-    private static TlsFiles? TlsOf(ServerConfiguration configuration)
-    {
-        var settings = configuration.Settings;
-        var folder = settings.Tls is { } given ? TlsFiles.InFolder(given) : null;
-        (string Flag, string? File)[] files =
-        [
-            ("--tls-ca", settings.TlsCa ?? folder?.Authority),
-            ("--tls-certificate", settings.TlsCertificate ?? folder?.Certificate),
-            ("--tls-key", settings.TlsKey ?? folder?.Key),
-            ("--api-certificate", settings.ApiCertificate ?? folder?.ApiCertificate),
-            ("--api-key", settings.ApiKey ?? folder?.ApiKey),
-        ];
-        if (files.All(one => one.File is null))
-        {
-            return null;
-        }
-
-        foreach (var (flag, _) in files.Where(one => one.File is null))
-        {
-            configuration.AddError($"{flag}: is missing; set it, or set --tls to a folder with all TLS files");
-        }
-
-        return new TlsFiles(
-            files[0].File ?? "",
-            files[1].File ?? "",
-            files[2].File ?? "",
-            files[3].File ?? "",
-            files[4].File ?? ""
-        );
     }
 
     private static TokenFile? TokensOf(ServerConfiguration configuration)

@@ -53,17 +53,11 @@ internal sealed class ServerSettings
     ]
     public double UploadGigabytes { get; init; } = 100;
 
-    [
-        Description("Storage of the cluster's records: folder (one machine) or redis"),
-        EnumDataType(typeof(StorageKind), ErrorMessage = "must be folder or redis")
-    ]
-    public StorageKind Storage { get; init; }
-
     [Description("Folder of the records, shared by all servers of one machine (default: .divco/records in --results)")]
     public string? Data { get; init; }
 
     [
-        Description("Redis for the records: host:port, optionally with options such as ,ssl=true"),
+        Description("Redis for the records of several machines: host:port, optionally with options such as ,ssl=true"),
         PasswordPropertyText(true)
     ]
     public string? Redis { get; init; }
@@ -114,21 +108,6 @@ internal sealed class ServerSettings
         "Folder with ca.crt, silo.crt, silo.key, api.crt and api.key, as created by 'divco certs'; enables TLS on all ports but the admin port"
     )]
     public string? Tls { get; init; }
-
-    [Description("CA certificate that verifies other servers (default: ca.crt in --tls)")]
-    public string? TlsCa { get; init; }
-
-    [Description("Certificate that this server shows to others (default: silo.crt in --tls)")]
-    public string? TlsCertificate { get; init; }
-
-    [Description("Key of --tls-certificate (default: silo.key in --tls)")]
-    public string? TlsKey { get; init; }
-
-    [Description("Certificate that the API shows to its clients (default: api.crt in --tls)")]
-    public string? ApiCertificate { get; init; }
-
-    [Description("Key of --api-certificate (default: api.key in --tls)")]
-    public string? ApiKey { get; init; }
 
     [Description(
         "Token file of the API, as created by 'divco token'; without one, on loopback, only the user who runs the server has access"
@@ -188,11 +167,4 @@ internal sealed class ServerSettings
             is { Length: > 0 and <= 40 } name
             ? name
             : "silo";
-}
-
-/// <summary>The storage of a cluster's records.</summary>
-internal enum StorageKind
-{
-    Folder,
-    Redis,
 }

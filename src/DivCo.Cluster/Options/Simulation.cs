@@ -22,14 +22,7 @@ internal sealed record Simulation(TimeSpan Step)
         var settings = configuration.Settings;
         if (DeviceChoice.ParseForServer(settings.Devices) is not { IsSimulated: true })
         {
-            if (settings.SimStep is not null)
-            {
-                configuration.AddError(
-                    nameof(settings.SimStep),
-                    "requires simulated devices, such as --devices sim:16"
-                );
-            }
-
+            configuration.RefuseGiven("requires simulated devices, such as --devices sim:16", nameof(settings.SimStep));
             return null;
         }
 

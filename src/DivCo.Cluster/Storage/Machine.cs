@@ -101,5 +101,5 @@ internal static class MachineRules
 
     private static string DescribeRefusal(MembershipRow member) =>
         $"the server {member.Name} on the machine {member.Host} uses these records and writes to the same results folder; submit the sweep there, stop that server, "
-        + "or use another results folder (to share records between machines, use --storage redis)";
+        + "or use another results folder (to share records between machines, use --redis)";
 }

@@ -39,7 +39,6 @@ public sealed class ServerConfigurationTests : IDisposable
         Assert.Contains("--admin-port 5 DIVCO_SERVER_ADMIN_PORT", printed);
         Assert.Contains("--silo-port 7403 default", printed);
         Assert.Contains("--exchange-port 7401 default", printed);
-        Assert.Contains("--storage folder default", printed);
         Assert.Contains("--tls (none) default", printed);
     }
 
@@ -52,7 +51,6 @@ public sealed class ServerConfigurationTests : IDisposable
             ["DIVCO_SERVER_ROLE"] = "boss",
             ["DIVCO_SERVER_ADMIN_PORT"] = "-1",
             ["DIVCO_SERVER_METRICS"] = "perhaps",
-            ["DIVCO_SERVER_STORAGE"] = "7",
         };
         var errors = new ServerConfiguration(
             [new("api_port", "many"), new("name", ""), new("parent_pid", "0")],
@@ -67,7 +65,6 @@ public sealed class ServerConfigurationTests : IDisposable
                     "DIVCO_SERVER_ADMIN_PORT=-1: must be from 0 to 65535",
                     "DIVCO_SERVER_METRICS=perhaps: must be true or false",
                     "DIVCO_SERVER_ROLE=boss: must be all, silo or gateway",
-                    "DIVCO_SERVER_STORAGE=7: must be folder or redis",
                 ],
             errors,
             strict: true
@@ -95,11 +92,8 @@ public sealed class ServerConfigurationTests : IDisposable
         var configuration = new ServerConfiguration([new("redis", "host:6379,password=hunter2")], _noVariables);
         Assert.Contains("--redis", configuration.Print(), StringComparison.Ordinal);
         Assert.DoesNotContain("hunter2", configuration.Print(), StringComparison.Ordinal);
-        Assert.Null(ServerOptionsRules.Resolve(configuration));
-        Assert.Contains(configuration.Errors, error =>
-            error.StartsWith("--redis (secret): ", StringComparison.Ordinal)
-        );
-        Assert.DoesNotContain(configuration.Errors, error => error.Contains("hunter2", StringComparison.Ordinal));
+        configuration.AddError(nameof(ServerSettings.Redis), "is wrong");
+        Assert.Equal(["--redis (secret): is wrong"], configuration.Errors);
     }
 
     [Fact]
@@ -143,9 +137,8 @@ public sealed class ServerConfigurationTests : IDisposable
             ("name", "No!"),
             ("devices", "tpu:1"),
             ("api_port", "99999"),
-            ("storage", "redis"),
-            ("tokens", "/nowhere/tokens"),
-            ("tls_ca", "ca.crt")
+            ("redis_user", "me"),
+            ("tokens", "/nowhere/tokens")
         );
         Assert.Null(ServerOptionsRules.Resolve(configuration));
         foreach (
@@ -155,9 +148,8 @@ public sealed class ServerConfigurationTests : IDisposable
                     "--name No!",
                     "--devices tpu:1",
                     "--api-port 99999",
-                    "needs --redis as well",
+                    "--redis-user me",
                     "--tokens /nowhere/tokens",
-                    "--tls-key: is missing",
                 ]
         )
         {

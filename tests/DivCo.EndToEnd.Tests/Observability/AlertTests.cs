@@ -21,7 +21,7 @@ public sealed partial class AlertTests
         scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
         var tls = await scenario.Secure("submitter");
         var redis = await Redis.Start(scenario);
-        string[] common = ["--tls", tls, "--storage", "redis", "--redis", redis.Endpoints];
+        string[] common = ["--tls", tls, "--redis", redis.Endpoints];
         string[] simulated = ["--devices", "sim:1", "--sim-step", "20ms"];
         var north = await scenario.Server(
             "north",

@@ -14,7 +14,7 @@ public sealed class ClusterModeTests
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         var tls = await scenario.Secure("submitter");
-        string[] silo = ["--role", "silo", "--storage", "redis", "--redis", redis.Endpoints, "--tls", tls];
+        string[] silo = ["--role", "silo", "--redis", redis.Endpoints, "--tls", tls];
         var control = await scenario.Server("control", devices: 0, options: silo);
         var north = await scenario.Server("north", options: silo);
         await scenario.Server("south", options: silo);

@@ -16,7 +16,7 @@ public sealed class LastSaveTests
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
-        string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
+        string[] records = ["--redis", redis.Endpoints];
         var control = await scenario.Server("control", devices: 0, options: records);
         Server[] workers =
         [

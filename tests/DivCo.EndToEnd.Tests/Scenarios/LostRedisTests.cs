@@ -152,7 +152,7 @@ public sealed class LostRedisTests
     }
 
     private static string[] Storage(Redis redis) =>
-        ["--storage", "redis", "--redis", redis.Endpoints, "--devices", "sim:1", "--sim-step", "2ms"];
+        ["--redis", redis.Endpoints, "--devices", "sim:1", "--sim-step", "2ms"];
 
     /// <summary>Waits until a command says that the records are lost.</summary>
     private static Task<CommandResult> Reports(Scenario scenario, Server server, params string[] command) =>

@@ -44,8 +44,6 @@ public sealed class RedisAbsenceTests
         );
         string[] records =
         [
-            "--storage",
-            "redis",
             "--redis",
             redis.Endpoints,
             "--redis-user",

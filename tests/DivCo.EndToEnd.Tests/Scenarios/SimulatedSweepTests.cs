@@ -69,7 +69,7 @@ public sealed class SimulatedSweepTests
 
         await using var scenario = new Scenario();
         var redis = inRedis ? await Redis.Start(scenario) : null;
-        string[] storage = redis is null ? [] : ["--storage", "redis", "--redis", redis.Endpoints];
+        string[] storage = redis is null ? [] : ["--redis", redis.Endpoints];
         string[] pace = devices.StartsWith("sim", StringComparison.Ordinal) ? ["--sim-step", "2ms"] : [];
         var server = await scenario.Server("lab", options: ["--devices", devices, .. pace, .. storage]);
         var sweep = await scenario.Submit(spec);

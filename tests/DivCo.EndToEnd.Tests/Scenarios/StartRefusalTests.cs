@@ -46,7 +46,7 @@ public sealed class StartRefusalTests
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
         await redis.Kill();
-        string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
+        string[] records = ["--redis", redis.Endpoints];
         var (patient, stopped) = (Start(scenario, "north", records), Start(scenario, "south", records));
         await Task.WhenAll(patient.WaitForLine(redis.Endpoints), stopped.WaitForLine(redis.Endpoints));
 
@@ -63,7 +63,7 @@ public sealed class StartRefusalTests
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
-        string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
+        string[] records = ["--redis", redis.Endpoints];
         var first = await scenario.Server("north", devices: 0, options: records);
         var second = Start(scenario, "north", records);
         Assert.Equal(2, await second.WaitForExit());
@@ -77,16 +77,7 @@ public sealed class StartRefusalTests
 
     private static async Task MustRefuse(Scenario scenario, string endpoints, string password, params string[] reasons)
     {
-        var server = Start(
-            scenario,
-            "north",
-            "--storage",
-            "redis",
-            "--redis",
-            endpoints,
-            "--redis-password-file",
-            password
-        );
+        var server = Start(scenario, "north", "--redis", endpoints, "--redis-password-file", password);
         Assert.Equal(2, await server.WaitForExit());
         Assert.All(reasons, reason => Assert.Contains(reason, server.Errors.Text, StringComparison.Ordinal));
         Assert.Single(server.Errors.Lines);

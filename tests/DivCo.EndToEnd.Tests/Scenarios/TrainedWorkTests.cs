@@ -35,10 +35,7 @@ public sealed class TrainedWorkTests
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
         var redis = await Redis.Start(scenario);
-        var server = await scenario.Server(
-            "lab",
-            options: ["--storage", "redis", "--redis", redis.Endpoints, .. _simulated]
-        );
+        var server = await scenario.Server("lab", options: ["--redis", redis.Endpoints, .. _simulated]);
         var sweep = await scenario.Submit(Search, "--id", "s");
         await sweep.WaitForCheckpoint(10);
         redis.BackUp();

@@ -26,7 +26,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
     public static async Task<Endurance> Begin(Scenario scenario, SmallDisk disk)
     {
         var redis = await Redis.Start(scenario, "--appendfsync", "everysec");
-        string[] records = ["--storage", "redis", "--redis", redis.Endpoints];
+        string[] records = ["--redis", redis.Endpoints];
         return new Endurance(
             scenario,
             redis,

@@ -119,7 +119,6 @@ securityContext:
         - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-        - {name: DIVCO_SERVER_STORAGE, value: redis}
         - {name: DIVCO_SERVER_REDIS, value: {{ $values.redis.address | default "divco-redis:6379" | quote }}}
         - {name: DIVCO_SERVER_REDIS_USER, value: {{ empty $values.redis.address | ternary "divco" $values.redis.user | quote }}}
         - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}

@@ -245,7 +245,6 @@ spec:
             - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_STORAGE, value: redis}
             - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
             - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
             - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
@@ -388,7 +387,6 @@ spec:
             - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_STORAGE, value: redis}
             - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
             - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
             - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
@@ -518,7 +516,6 @@ spec:
             - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_STORAGE, value: redis}
             - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
             - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
             - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
