@@ -125,7 +125,7 @@ internal static class ReadyFile
 {
     public static async Task Write(ServerOptions options, CancellationToken cancellation)
     {
-        if (options.ReadyFile is not { } path)
+        if (options.Settings.ReadyFile is not { } path)
         {
             return;
         }

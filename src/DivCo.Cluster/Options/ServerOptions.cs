@@ -8,6 +8,9 @@ namespace DivCo.Cluster.Options;
 /// <summary>The resolved options of a server process: every port is chosen, every path is absolute.</summary>
 internal sealed record ServerOptions
 {
+    /// <summary>The settings as the user gave them, for those that need no resolving.</summary>
+    public ServerSettings Settings { get; init; } = new();
+
     public required ServerRole Role { get; init; }
 
     /// <summary>Name of the server. The name stays the same after a restart, and is the first part of the ids of the server's devices.</summary>
@@ -58,9 +61,6 @@ internal sealed record ServerOptions
 
     public required IPAddress AdminListen { get; init; }
 
-    /// <inheritdoc cref="Board.AllowedHosts.Names"/>
-    public string? AllowedHosts { get; init; }
-
     public required int ApiPort { get; init; }
 
     public required int ExchangePort { get; init; }
@@ -79,18 +79,6 @@ internal sealed record ServerOptions
     /// set.
     /// </summary>
     public TokenFile? Tokens { get; init; }
-
-    /// <summary>True if the admin port serves Prometheus metrics.</summary>
-    public bool Metrics { get; init; }
-
-    /// <summary>File to write when the server has joined the cluster and is ready. Null to write no file.</summary>
-    public string? ReadyFile { get; init; }
-
-    /// <summary>The server stops when this process has ended. Null if the server doesn't depend on another process.</summary>
-    public int? ParentPid { get; init; }
-
-    /// <summary>The server stops when no trial has used its devices for this long. Null if the server never stops for that reason.</summary>
-    public TimeSpan? IdleLimit { get; init; }
 
     /// <summary>Trials stop after this step, with a checkpoint. Null to train trials to their last step.</summary>
     public int? StopAfterStep { get; init; }

@@ -33,6 +33,7 @@ internal static class ServerOptionsRules
                 : WritableFolder.CreateWritable(configuration, nameof(settings.Results), own(settings.Results));
         var options = new ServerOptions
         {
+            Settings = settings,
             Role = settings.Role,
             Name = settings.Name,
             Cluster = settings.Cluster + (simulation is null ? "" : $"-{Simulation.Name}"),
@@ -47,7 +48,6 @@ internal static class ServerOptionsRules
             Listen = addresses.Listen,
             Advertise = addresses.Advertise,
             AdminListen = addresses.AdminListen,
-            AllowedHosts = settings.AllowedHosts,
             ApiPort = ports[nameof(settings.ApiPort)],
             ExchangePort = ports[nameof(settings.ExchangePort)],
             AdminPort = ports[nameof(settings.AdminPort)],
@@ -55,15 +55,11 @@ internal static class ServerOptionsRules
             GatewayPort = ports[nameof(settings.GatewayPort)],
             Tls = tls,
             Tokens = tokens,
-            Metrics = settings.Metrics,
-            ReadyFile = settings.ReadyFile,
-            ParentPid = settings.ParentPid,
-            IdleLimit = settings.IdleMinutes is { } minutes ? TimeSpan.FromMinutes(minutes) : null,
             StopAfterStep = settings.StopAfterStep,
             DataRoot = settings.Datasets,
             UploadBytes = (long)(settings.UploadGigabytes * 1e9),
         };
-        if (isForHere && options is { IdleLimit: not null, Devices.Count: 0 })
+        if (isForHere && options is { Settings.IdleMinutes: not null, Devices.Count: 0 })
         {
             configuration.AddError(nameof(settings.IdleMinutes), "requires a silo with devices");
         }
@@ -78,7 +74,7 @@ internal static class ServerOptionsRules
             configuration.AddError(nameof(settings.Leader), "must start with https://, and requires --job");
         }
 
-        if (options.ReadyFile is { } ready)
+        if (settings.ReadyFile is { } ready)
         {
             WritableFolder.CreateWritable(
                 configuration,

@@ -52,7 +52,11 @@ internal static class BoardHosting
                 branch
                     .UseRouting()
                     .UseEndpoints(pages =>
-                        pages.MapBoard(call => Login.AsUser(call, api), sessions, allowedHosts: options.AllowedHosts)
+                        pages.MapBoard(
+                            call => Login.AsUser(call, api),
+                            sessions,
+                            allowedHosts: options.Settings.AllowedHosts
+                        )
                     )
         );
     }

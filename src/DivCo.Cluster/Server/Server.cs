@@ -239,7 +239,7 @@ internal static class Server
         builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));
         builder.Services.AddHostedService<CertificateWatch>();
         builder.Services.AddSingleton<ILoggerProvider, TrialLogWriter>();
-        if (options.ParentPid is not null)
+        if (options.Settings.ParentPid is not null)
         {
             builder.Services.AddHostedService<ParentWatch>();
         }
@@ -334,7 +334,7 @@ internal static class Server
         builder.Services.AddSingleton<DeviceAnnouncer>();
         builder.Services.AddHostedService(services => services.GetRequiredService<DeviceAnnouncer>());
         builder.Services.AddHostedService<DrainOnShutdown>();
-        if (options.IdleLimit is not null)
+        if (options.Settings.IdleMinutes is not null)
         {
             builder.Services.AddHostedService<IdleWatch>();
         }

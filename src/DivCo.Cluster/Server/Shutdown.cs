@@ -89,7 +89,7 @@ internal sealed class IdleWatch(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        var idle = new IdleTime(options.IdleLimit!.Value, time);
+        var idle = new IdleTime(TimeSpan.FromMinutes(options.Settings.IdleMinutes!.Value), time);
         using var timer = new PeriodicTimer(_period, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
@@ -97,7 +97,7 @@ internal sealed class IdleWatch(
             {
                 log.LogInformation(
                     "No trial has used this server's devices for {Minutes} minutes: it is shutting down (--idle-minutes)",
-                    options.IdleLimit.Value.TotalMinutes
+                    options.Settings.IdleMinutes
                 );
                 lifetime.StopApplication();
                 return;
@@ -154,12 +154,15 @@ internal sealed class ParentWatch(
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             // The folder in /proc also exists for a zombie, a process that has ended but wasn't cleaned up. So check the state too.
-            var stat = $"/proc/{options.ParentPid}/stat";
+            var stat = $"/proc/{options.Settings.ParentPid}/stat";
             if (
                 !File.Exists(stat) || (await File.ReadAllTextAsync(stat, stoppingToken)).Split(") ")[^1].StartsWith('Z')
             )
             {
-                log.LogWarning("The parent process {Pid} has ended: this server is shutting down", options.ParentPid);
+                log.LogWarning(
+                    "The parent process {Pid} has ended: this server is shutting down",
+                    options.Settings.ParentPid
+                );
                 lifetime.StopApplication();
                 return;
             }

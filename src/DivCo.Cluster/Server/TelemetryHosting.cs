@@ -26,7 +26,7 @@ internal static class TelemetryHosting
     public static void AddTelemetry(this WebApplicationBuilder builder, ServerOptions options)
     {
         var exports = _endpoints.Any(variable => Environment.GetEnvironmentVariable(variable) is { Length: > 0 });
-        if (!exports && !options.Metrics)
+        if (!exports && !options.Settings.Metrics)
         {
             return;
         }
@@ -45,7 +45,7 @@ internal static class TelemetryHosting
                     .AddMeter(TrainingTelemetry.Name, ExchangeTelemetry.Name, ClusterTelemetry.Name)
                     .AddMeter("System.Runtime", "Microsoft.AspNetCore.Hosting", "Microsoft.Orleans")
                     .AddView(OrleansMetrics.View);
-                if (options.Metrics)
+                if (options.Settings.Metrics)
                 {
                     metrics.AddPrometheusExporter(prometheus => prometheus.ScrapeResponseCacheDurationMilliseconds = 0);
                 }
@@ -66,7 +66,7 @@ internal static class TelemetryHosting
 
     public static void MapTelemetry(this IEndpointRouteBuilder admin, ServerOptions options)
     {
-        if (options.Metrics)
+        if (options.Settings.Metrics)
         {
             admin.MapPrometheusScrapingEndpoint();
         }
