@@ -26,13 +26,21 @@ public sealed class ServeTests : IDisposable
         Assert.Mentions(serve.Error, "restart", "5 times", "60 s");
     }
 
+    [Fact]
+    public async Task A_parent_that_the_user_names_is_the_only_one()
+    {
+        await Serve($"echo \"$*\" > {_folder}/arguments", "--parent-pid", "1");
+        var words = File.ReadAllText($"{_folder}/arguments").Split();
+        Assert.Equal(["1"], words.Where((_, i) => i > 0 && words[i - 1] == "--parent-pid"));
+    }
+
     private int Starts => File.ReadAllLines($"{_folder}/starts").Length;
 
-    private Task<Divco> Serve(string body)
+    private Task<Divco> Serve(string body, params string[] more)
     {
         var server = Path.Combine(_folder, "server");
         File.WriteAllText(server, $"#!/bin/sh\necho start >> {_folder}/starts\n{body}\n");
         File.SetUnixFileMode(server, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        return Divco.RunAsync("serve", "--server-path", server);
+        return Divco.RunAsync(["serve", "--server-path", server, .. more]);
     }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using System.Diagnostics;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
@@ -50,16 +51,14 @@ internal static class ServeCommand
     )
     {
         var server = arguments.GetValue(Arguments.ServerPath) ?? ChildProcess.Program;
-        var typed = arguments.Tokens.Select(token => token.Value);
+        var hasParent = arguments.GetResult("--parent-pid") is OptionResult { Implicit: false };
+        string[] parent = hasParent ? [] : ["--parent-pid", $"{Environment.ProcessId}"];
+        string[] words = [.. arguments.Tokens.Select(token => token.Value), NoRestart.Name, .. parent];
         var clock = Stopwatch.StartNew();
         List<TimeSpan> restarts = [];
         while (true)
         {
-            var code = await ForegroundProcess.RunAsync(
-                server,
-                [.. typed, NoRestart.Name, "--parent-pid", $"{Environment.ProcessId}"],
-                cancel
-            );
+            var code = await ForegroundProcess.RunAsync(server, words, cancel);
             restarts.Add(clock.Elapsed);
             if ((int)code != ServerExitCode.Restart || cancel.IsCancellationRequested)
             {
