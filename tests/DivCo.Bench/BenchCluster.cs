@@ -41,17 +41,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         {
             var options = DeviceAssignment
                 .Assign(machine, new PlannedStage(workers, Math.Min(workers, processes), 0).Devices)
-                .Select(
-                    (devices, i) =>
-                        new LocalServerOptions(
-                            Executable: null,
-                            $"silo-{i}",
-                            folder.Path,
-                            $"{devices}",
-                            folder.Log($"silo-{i}"),
-                            folder.ReadyFile($"silo-{i}")
-                        )
-                );
+                .Select((devices, i) => new LocalServerOptions(Executable: null, $"silo-{i}", folder, $"{devices}"));
             return new BenchCluster(
                 await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel),
                 folder,

@@ -40,14 +40,7 @@ internal static class SweepBench
         var report = new BenchReport("sweep");
         using var temporary = new BenchFolder();
         using var folder = new ResultsFolder(Path.Combine(temporary.Path, "results"));
-        var server = new LocalServerOptions(
-            Executable: null,
-            Silo,
-            folder.Path,
-            $"sim:{slots}",
-            folder.Log(Silo),
-            folder.ReadyFile(Silo)
-        )
+        var server = new LocalServerOptions(Executable: null, Silo, folder, $"sim:{slots}")
         {
             ExtraArguments = ["--sim-step", $"{length.TotalMilliseconds / steps:0.######}ms"],
         };

@@ -211,14 +211,7 @@ internal static class DeleteCommand
     )
     {
         const string name = "silo-0";
-        var server = new LocalServerOptions(
-            arguments.GetValue(Arguments.ServerPath),
-            name,
-            folder.Path,
-            "cpu:0",
-            folder.Log(name),
-            folder.ReadyFile(name)
-        );
+        var server = new LocalServerOptions(arguments.GetValue(Arguments.ServerPath), name, folder, "cpu:0");
         await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
         using var connection = servers.Connect(cancel);
         try

@@ -50,14 +50,7 @@ internal static class RunCommand
         string devices,
         bool isFirst
     ) =>
-        new(
-            arguments.GetValue(Arguments.ServerPath),
-            name,
-            folder.Path,
-            devices,
-            folder.Log(name),
-            folder.ReadyFile(name)
-        )
+        new(arguments.GetValue(Arguments.ServerPath), name, folder, devices)
         {
             ApiPort = isFirst ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
             ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts ? ["--allowed-hosts", hosts] : [],

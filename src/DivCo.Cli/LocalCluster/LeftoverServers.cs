@@ -66,20 +66,16 @@ internal static class LeftoverServers
         {
             var id = int.Parse(File.ReadAllText(file), NumberStyles.None, CultureInfo.InvariantCulture);
             var words = Encoding.UTF8.GetString(File.ReadAllBytes($"/proc/{id}/cmdline")).Split('\0');
-            if (!words.Contains(ServerProcess.NoRestart))
+            // Without a lock, this is a copy of the server's folder.
+            if (!words.Contains(ServerProcess.NoRestart) || !IsLocked(Path.ChangeExtension(file, null)))
             {
                 return null;
-            }
-
-            if (!IsLocked(Path.ChangeExtension(file, null)))
-            {
-                return null; // this is a copy of the server's folder
             }
 
             var parent = Array.IndexOf(words, "--parent-pid") is >= 0 and var at
                 ? words.ElementAtOrDefault(at + 1)
                 : null;
-            return new Leftover(id, parent is not null && !IsRunning(parent));
+            return new Leftover(id, parent is not null && !Processes.IsRunning(parent));
         }
         catch (Exception gone)
             when (gone is IOException or UnauthorizedAccessException or FormatException or OverflowException)
@@ -99,22 +95,6 @@ internal static class LeftoverServers
         catch (IOException)
         {
             return true;
-        }
-    }
-
-    /// <summary>
-    /// Returns whether a process is running. If a process has exited, but its parent hasn't read the exit code yet, the process still exists with an
-    /// empty command line.
-    /// </summary>
-    private static bool IsRunning(string process)
-    {
-        try
-        {
-            return File.ReadAllBytes($"/proc/{process}/cmdline").Length > 0;
-        }
-        catch (IOException)
-        {
-            return false;
         }
     }
 

@@ -60,28 +60,23 @@ internal sealed class ServerGroup : IAsyncDisposable
                 .ToList();
             group._supervisors.AddRange(servers.Zip(first, group.SuperviseAsync));
             // If a server fails to start, report that at once, even if other servers are still starting.
-            var waiting = first.Select(ready => ready.Task).ToList();
-            while (waiting.Count > 0)
+            await foreach (var ready in Task.WhenEach(first.Select(one => one.Task)).WithCancellation(cancel))
             {
-                var done = await Task.WhenAny(waiting).WaitAsync(cancel);
-                waiting.Remove(done);
-                await done;
+                await ready;
             }
 
             return group;
         }
-        catch (ServerEndedException ended)
+        catch (Exception e)
         {
             await group.DisposeAsync();
-            // With exit code 2, the server has rejected one of its options, which come from the user's command line.
-            throw new CommandException(
-                ended.ExitCode == (int)ExitCode.Usage ? ExitCode.Usage : ExitCode.Failed,
-                ended.Message
-            );
-        }
-        catch
-        {
-            await group.DisposeAsync();
+            if (e is ServerEndedException ended)
+            {
+                // With exit code 2, the server has rejected one of its options, which come from the user's command line.
+                var code = ended.ExitCode == (int)ExitCode.Usage ? ExitCode.Usage : ExitCode.Failed;
+                throw new CommandException(code, ended.Message);
+            }
+
             throw;
         }
     }

@@ -9,15 +9,12 @@ using DivCo.Protocol;
 namespace DivCo.Cli.LocalCluster;
 
 /// <param name="Executable">For tests: the program to start. Null for divco itself.</param>
-internal sealed record LocalServerOptions(
-    string? Executable,
-    string Name,
-    string ResultsFolder,
-    string Devices,
-    string LogFile,
-    string ReadyFile
-)
+internal sealed record LocalServerOptions(string? Executable, string Name, ResultsFolder Folder, string Devices)
 {
+    public string LogFile => Folder.Log(Name);
+
+    public string ReadyFile => Folder.ReadyFile(Name);
+
     /// <summary>Port of the API and the pages. 0 for any free port.</summary>
     public int ApiPort { get; init; }
 
@@ -43,7 +40,8 @@ internal sealed class ServerEndedException(string message, int exitCode) : Excep
 /// The process of a server, which writes its output to a log file. It exits when divco exits. Ctrl-C doesn't reach it, so that divco can first stop the
 /// sweep.
 /// </summary>
-internal sealed class ServerProcess : IDisposable
+/// <param name="logStart">Length of the log before this process started.</param>
+internal sealed class ServerProcess(LocalServerOptions options, Process process, long logStart) : IDisposable
 {
     /// <summary>The option with which <c>divco serve</c> is a server itself, instead of supervising one.</summary>
     public const string NoRestart = "--no-restart";
@@ -55,17 +53,6 @@ internal sealed class ServerProcess : IDisposable
 
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
-
-    private readonly LocalServerOptions _options;
-    private readonly Process _process;
-    private readonly long _logStart;
-
-    private ServerProcess(LocalServerOptions options, Process process, long logStart)
-    {
-        _options = options;
-        _process = process;
-        _logStart = logStart;
-    }
 
     public static ServerProcess Start(LocalServerOptions options)
     {
@@ -85,7 +72,7 @@ internal sealed class ServerProcess : IDisposable
             "--name",
             options.Name,
             "--results",
-            options.ResultsFolder,
+            options.Folder.Path,
             "--devices",
             options.Devices,
             "--api-port",
@@ -125,17 +112,17 @@ internal sealed class ServerProcess : IDisposable
         var start = Stopwatch.GetTimestamp();
         while (Stopwatch.GetElapsedTime(start) < ReadyTimeout)
         {
-            if (_process.HasExited)
+            if (process.HasExited)
             {
                 throw CreateEndedException(
-                    $"server {_options.Name} exited with code {_process.ExitCode} while starting",
-                    _process.ExitCode
+                    $"server {options.Name} exited with code {process.ExitCode} while starting",
+                    process.ExitCode
                 );
             }
 
-            if (File.Exists(_options.ReadyFile))
+            if (File.Exists(options.ReadyFile))
             {
-                using var ready = JsonDocument.Parse(await File.ReadAllTextAsync(_options.ReadyFile, cancel));
+                using var ready = JsonDocument.Parse(await File.ReadAllTextAsync(options.ReadyFile, cancel));
                 var root = ready.RootElement;
                 return new Uri(root.GetProperty("api").GetString() ?? root.GetProperty("admin").GetString()!);
             }
@@ -144,7 +131,7 @@ internal sealed class ServerProcess : IDisposable
         }
 
         throw CreateEndedException(
-            $"server {_options.Name} was not ready after {ReadyTimeout.TotalSeconds} s",
+            $"server {options.Name} was not ready after {ReadyTimeout.TotalSeconds} s",
             (int)ExitCode.Failed
         );
     }
@@ -152,19 +139,19 @@ internal sealed class ServerProcess : IDisposable
     /// <summary>Waits until the process has exited, and returns the reason.</summary>
     public async Task<ServerEndedException> WaitForExitAsync(CancellationToken cancel)
     {
-        await _process.WaitForExitAsync(cancel);
-        return CreateEndedException($"server {_options.Name} exited with code {_process.ExitCode}", _process.ExitCode);
+        await process.WaitForExitAsync(cancel);
+        return CreateEndedException($"server {options.Name} exited with code {process.ExitCode}", process.ExitCode);
     }
 
     /// <inheritdoc cref="Signals.StopAsync"/>
-    public Task StopAsync(TimeSpan grace) => Signals.StopAsync(_process, grace);
+    public Task StopAsync(TimeSpan grace) => Signals.StopAsync(process, grace);
 
-    public void Dispose() => _process.Dispose();
+    public void Dispose() => process.Dispose();
 
     private ServerEndedException CreateEndedException(string what, int exitCode)
     {
         var lastLines = ReadLastLogLines();
-        return new($"{what}; log: {_options.LogFile}{(lastLines.Length > 0 ? "\n" + lastLines : "")}", exitCode);
+        return new($"{what}; log: {options.LogFile}{(lastLines.Length > 0 ? "\n" + lastLines : "")}", exitCode);
     }
 
     /// <summary>Returns the last lines that this process wrote to the log, indented for an error message.</summary>
@@ -172,13 +159,13 @@ internal sealed class ServerProcess : IDisposable
     {
         const int MaxLines = 12;
         const int MaxBytes = 8192;
-        if (!File.Exists(_options.LogFile))
+        if (!File.Exists(options.LogFile))
         {
             return "";
         }
 
-        using var log = new FileStream(_options.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-        log.Position = Math.Max(Math.Min(_logStart, log.Length), log.Length - MaxBytes);
+        using var log = new FileStream(options.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        log.Position = Math.Max(Math.Min(logStart, log.Length), log.Length - MaxBytes);
         using var reader = new StreamReader(log, Encoding.UTF8);
         return string.Join(
             '\n',

@@ -58,14 +58,7 @@ internal sealed class VerificationRun(
             .Assign(machine, stage.Devices)
             .Select(
                 (devices, i) =>
-                    new LocalServerOptions(
-                        executable,
-                        $"silo-{i}",
-                        folder.Path,
-                        $"{devices}",
-                        folder.Log($"silo-{i}"),
-                        folder.ReadyFile($"silo-{i}")
-                    )
+                    new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")
                     {
                         StopAfterStep = stage.StopAfter,
                         // Kill the process in the middle of a gradient exchange, when some ranks may finish the update and others can't.

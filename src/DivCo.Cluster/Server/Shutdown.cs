@@ -153,11 +153,7 @@ internal sealed class ParentWatch(
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
-            // The folder in /proc also exists for a zombie, a process that has ended but wasn't cleaned up. So check the state too.
-            var stat = $"/proc/{options.Settings.ParentPid}/stat";
-            if (
-                !File.Exists(stat) || (await File.ReadAllTextAsync(stat, stoppingToken)).Split(") ")[^1].StartsWith('Z')
-            )
+            if (!Processes.IsRunning($"{options.Settings.ParentPid}"))
             {
                 log.LogWarning(
                     "The parent process {Pid} has ended: this server is shutting down",
