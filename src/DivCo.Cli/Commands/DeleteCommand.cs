@@ -10,7 +10,7 @@ using Grpc.Core;
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco delete</c>: after confirmation, deletes a sweep, a trial, or the checkpoints of all but the best trials.</summary>
-internal static class DeleteCommand
+internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
 {
     private const string NameServer = "name its address with --server";
 
@@ -21,7 +21,10 @@ internal static class DeleteCommand
         0
     );
 
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        new DeleteCommand(arguments, terminal, cancel).DeleteAsync();
+
+    private async Task<ExitCode> DeleteAsync()
     {
         var (id, keep) = (arguments.GetValue(Arguments.SweepOrTrial)!, arguments.GetValue(KeepTop));
         var isTrial = TrialId.TryParse(id, out var trial);
@@ -43,20 +46,20 @@ internal static class DeleteCommand
         if (isTrial || keep > 0)
         {
             var trials = named is not null ? [named] : SelectAllButBest(sweep, keep);
-            return await DeleteTrialsAsync(connection, sweep, trials, arguments, terminal, cancel);
+            return await DeleteTrialsAsync(connection, sweep, trials);
         }
 
         var what =
             $"{id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
-        if (!IsConfirmed(what, arguments, terminal))
+        if (!IsConfirmed(what))
         {
             return ExitCode.Ok;
         }
 
         var kept = connection.Folder is { } results
-            ? await DeleteFolderAsync(sweep, results, arguments, terminal, cancel)
-            : await DeleteAsync(connection, id, cancel);
-        return Report(new { id, deleted = true }, $"{id} was deleted", kept, terminal);
+            ? await DeleteFolderAsync(sweep, results)
+            : (await connection.Sweeps.DeleteAsync(new() { Id = id }, connection.Deadline)).KeptFiles;
+        return Report(new { id, deleted = true }, $"{id} was deleted", kept);
     }
 
     /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>
@@ -69,14 +72,7 @@ internal static class DeleteCommand
                 .OrderBy(trial => TrialId.Parse(trial.Id).Index),
         ];
 
-    private static async Task<ExitCode> DeleteTrialsAsync(
-        ClusterConnection connection,
-        Sweep sweep,
-        List<Trial> trials,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private async Task<ExitCode> DeleteTrialsAsync(ClusterConnection connection, Sweep sweep, List<Trial> trials)
     {
         var onlyCheckpoints = arguments.GetValue(KeepTop) > 0;
         var indices = trials.ConvertAll(trial => TrialId.Parse(trial.Id).Index);
@@ -86,7 +82,7 @@ internal static class DeleteCommand
             : $"{trials[0].Id} with its checkpoints, pictures and history";
         what += $", which frees up to {CountText.FormatBytes((await SendAsync(isDryRun: true)).Bytes)}";
         what += unfinished > 0 ? $" ({Display.Count(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
-        if (trials.Count > 0 && !IsConfirmed(what, arguments, terminal))
+        if (trials.Count > 0 && !IsConfirmed(what))
         {
             return ExitCode.Ok;
         }
@@ -105,7 +101,7 @@ internal static class DeleteCommand
             deleted_trials = indices,
             bytes = deleted.Bytes,
         };
-        return Report(result, $"deleted {what}", deleted.KeptFiles, terminal);
+        return Report(result, $"deleted {what}", deleted.KeptFiles);
 
         async Task<DeleteTrialsResponse> SendAsync(bool isDryRun)
         {
@@ -131,7 +127,7 @@ internal static class DeleteCommand
     }
 
     /// <param name="kept">The files that stay.</param>
-    private static ExitCode Report(object json, string text, IReadOnlyList<string> kept, Terminal terminal)
+    private ExitCode Report(object json, string text, IReadOnlyList<string> kept)
     {
         if (kept.Count > 0)
         {
@@ -145,14 +141,7 @@ internal static class DeleteCommand
 
     private static bool HasRoom(string results) => DiskRoom.Has(results, 16 * DiskRoom.ForServer);
 
-    /// <returns>The files that stay in the sweep's folder.</returns>
-    private static async Task<IReadOnlyList<string>> DeleteAsync(
-        ClusterConnection connection,
-        string id,
-        CancellationToken cancel
-    ) => (await connection.Sweeps.DeleteAsync(new DeleteSweepRequest { Id = id }, connection.Deadline)).KeptFiles;
-
-    private static bool IsConfirmed(string what, ParseResult arguments, Terminal terminal)
+    private bool IsConfirmed(string what)
     {
         if (arguments.GetValue(Arguments.Yes))
         {
@@ -179,13 +168,7 @@ internal static class DeleteCommand
 
     /// <summary>Deletes a sweep from a results folder that no server uses.</summary>
     /// <returns>The files that stay in the sweep's folder.</returns>
-    private static async Task<IReadOnlyList<string>> DeleteFolderAsync(
-        Sweep sweep,
-        string results,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private async Task<IReadOnlyList<string>> DeleteFolderAsync(Sweep sweep, string results)
     {
         await LeftoverServers.WaitForExitAsync(results, NameServer, terminal.WriteInfo, cancel);
         var files = new SweepFolder(sweep.Status.Results);
@@ -196,29 +179,22 @@ internal static class DeleteCommand
         }
 
         using var folder = new ResultsFolder(results);
-        await DeleteRecordsAsync(sweep, folder, arguments, terminal, cancel);
+        await DeleteRecordsAsync(sweep, folder);
         files.BeginDeletion();
         return files.EndDeletion();
     }
 
     /// <summary>Starts a server without devices, because only a server can remove a sweep from the folder's records.</summary>
-    private static async Task DeleteRecordsAsync(
-        Sweep sweep,
-        ResultsFolder folder,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private async Task DeleteRecordsAsync(Sweep sweep, ResultsFolder folder)
     {
-        const string name = "silo-0";
-        var server = new LocalServerOptions(arguments.GetValue(Arguments.ServerPath), name, folder, "cpu:0");
+        var server = new LocalServerOptions(arguments.GetValue(Arguments.ServerPath), "silo-0", folder, "cpu:0");
         await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
         using var connection = servers.Connect(cancel);
         try
         {
             await connection.Stop(sweep.Id);
             await servers.FollowAsync(sweep.Id, cancel).LastAsync(cancel);
-            await DeleteAsync(connection, sweep.Id, cancel);
+            await connection.Sweeps.DeleteAsync(new() { Id = sweep.Id }, connection.Deadline);
         }
         catch (RpcException unknown) when (unknown.StatusCode == StatusCode.NotFound)
         {

@@ -17,14 +17,17 @@ namespace DivCo.Cli.Commands;
 /// <c>divco run</c> as a task of a Slurm job. Each task runs one server. Task 0 leads: it reads the sweep file, its server opens
 /// the records, and its exit code is that of the run. The other tasks follow until the leader has ended.
 /// </summary>
+/// <param name="stop">Cancelled to save and end: by a signal, before the time limit, or if too few devices are left.</param>
 internal sealed class JobRun(
     SlurmJob job,
     ResultsFolder results,
     JobFolder folder,
     ParseResult arguments,
-    Terminal terminal
+    Terminal terminal,
+    CancellationTokenSource stop
 )
 {
+    private readonly RunCommand _run = new(arguments, terminal, stop.Token);
     private ServerGroup? _servers;
 
     public static async Task<ExitCode> RunAsync(
@@ -37,8 +40,8 @@ internal sealed class JobRun(
         using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, locks: false);
         using var folder = new JobFolder(job, results.Path, arguments.GetValue(Arguments.File)!);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        var run = new JobRun(job, results, folder, arguments, terminal);
-        return job.Rank == 0 ? await run.LeadAsync(stop) : await run.FollowAsync(stop);
+        var run = new JobRun(job, results, folder, arguments, terminal, stop);
+        return job.Rank == 0 ? await run.LeadAsync() : await run.FollowAsync();
     }
 
     /// <summary>Gives each device to one of the tasks that see it, as evenly as possible.</summary>
@@ -63,12 +66,11 @@ internal sealed class JobRun(
         ];
     }
 
-    /// <param name="stop">Cancelled to save and end: by a signal, before the time limit, or if too few devices are left.</param>
-    private async Task<ExitCode> LeadAsync(CancellationTokenSource stop)
+    private async Task<ExitCode> LeadAsync()
     {
         try
         {
-            var training = Task.Run(() => TrainAsync(stop)); // the checks may block their thread
+            var training = Task.Run(() => TrainAsync()); // the checks may block their thread
             if (await Task.WhenAny(training, job.WaitForTimeLimitAsync(terminal.WriteInfo, stop.Token)) != training)
             {
                 await stop.CancelAsync();
@@ -98,7 +100,7 @@ internal sealed class JobRun(
         throw new CommandException(ExitCode.Unfinished, "the sweep isn't finished; to continue, submit the job again");
     }
 
-    private async Task<ExitCode> TrainAsync(CancellationTokenSource stop)
+    private async Task<ExitCode> TrainAsync()
     {
         if (arguments.GetValue(Arguments.Processes) is > 1 and var processes)
         {
@@ -115,13 +117,13 @@ internal sealed class JobRun(
 
         // 1. Check the sweep, and divide the devices of all tasks.
         await ListDevicesAsync(stop.Token);
-        if (await RunCommand.CheckAsync(arguments, terminal, stop.Token) is not { } spec)
+        if (await _run.CheckAsync() is not { } spec)
         {
             return ExitCode.Usage;
         }
 
         var complete = SweepDefaults.Apply(spec);
-        var notes = await WaitForAllAsync(note => note.Devices is not null, stop.Token);
+        var notes = await WaitForAllAsync(note => note.Devices is not null);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
         RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
         var places = shares.Select((share, rank) => $"{NameOf(rank)} on {notes[rank].Host} with {share}");
@@ -147,11 +149,11 @@ internal sealed class JobRun(
                 IsReady = true,
             }
         );
-        await WaitForAllAsync(note => note.IsReady, stop.Token);
+        await WaitForAllAsync(note => note.IsReady);
 
         // 3. Train. The sweep's id isn't random, so that the next job finds the sweep.
         var id = arguments.GetValue(Arguments.Id) ?? spec.Name;
-        var training = RunCommand.TrainAsync(spec, id, _servers, results, arguments, terminal, stop.Token);
+        var training = _run.TrainAsync(spec, id, _servers, results);
         var needed = complete.Resources.Elastic?.Min ?? complete.Resources.Workers;
         HashSet<int> lost = [];
         while (
@@ -169,7 +171,7 @@ internal sealed class JobRun(
         return await training;
     }
 
-    private async Task<ExitCode> FollowAsync(CancellationTokenSource stop)
+    private async Task<ExitCode> FollowAsync()
     {
         try
         {
@@ -273,16 +275,13 @@ internal sealed class JobRun(
 
     /// <summary>Waits until the notes of all tasks meet a condition, and returns them.</summary>
     /// <exception cref="CommandException">A task is gone.</exception>
-    private async Task<IReadOnlyList<TaskNote>> WaitForAllAsync(
-        Func<TaskNote, bool> condition,
-        CancellationToken cancel
-    )
+    private async Task<IReadOnlyList<TaskNote>> WaitForAllAsync(Func<TaskNote, bool> condition)
     {
         await WaitUntilAsync(
             () =>
                 folder.Tasks.Any(task => task.IsGone)
                 || folder.Tasks.All(task => task.Note is { } note && condition(note)),
-            cancel
+            stop.Token
         );
         return folder.Tasks.FirstOrDefault(task => task.IsGone) is { } gone
             ? throw new CommandException(ExitCode.Failed, $"job {job.Id} can't start: {gone.Describe()}")
@@ -293,7 +292,7 @@ internal sealed class JobRun(
 
     private LocalServerOptions CreateServer(string devices, IPAddress address, params string[] more)
     {
-        var server = RunCommand.CreateServer(arguments, results, NameOf(job.Rank), devices, job.Rank == 0);
+        var server = _run.CreateServer(results, NameOf(job.Rank), devices, job.Rank == 0);
         string[] inJob = ["--job", Path.GetFileName(folder.Path), "--tls", folder.Path, "--listen", $"{address}"];
         return server with { ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more] };
     }

@@ -14,7 +14,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>
 /// <c>divco run</c>: starts servers on this machine and trains one sweep. With the id and the file of an earlier sweep, continues that sweep.
 /// </summary>
-internal static class RunCommand
+internal sealed class RunCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
 {
     public static readonly Option<bool> Extend = new("--extend")
     {
@@ -24,10 +24,10 @@ internal static class RunCommand
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         SlurmJob.Current is { } job
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
-            : RunHereAsync(arguments, terminal, cancel);
+            : new RunCommand(arguments, terminal, cancel).RunHereAsync();
 
     /// <summary>Checks the sweep, its networks and its images. Returns null after it has printed errors.</summary>
-    public static async Task<SweepSpec?> CheckAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public async Task<SweepSpec?> CheckAsync()
     {
         var written = SpecInput.Load(arguments);
         var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
@@ -43,23 +43,17 @@ internal static class RunCommand
     }
 
     /// <param name="isFirst">True for the server that gets --port.</param>
-    public static LocalServerOptions CreateServer(
-        ParseResult arguments,
-        ResultsFolder folder,
-        string name,
-        string devices,
-        bool isFirst
-    ) =>
+    public LocalServerOptions CreateServer(ResultsFolder folder, string name, string devices, bool isFirst) =>
         new(arguments.GetValue(Arguments.ServerPath), name, folder, devices)
         {
             ApiPort = isFirst ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
             ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts ? ["--allowed-hosts", hosts] : [],
         };
 
-    private static async Task<ExitCode> RunHereAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    private async Task<ExitCode> RunHereAsync()
     {
         // 1. Check the sweep, the images and the devices before starting a server.
-        if (await CheckAsync(arguments, terminal, cancel) is not { } spec)
+        if (await CheckAsync() is not { } spec)
         {
             return ExitCode.Usage;
         }
@@ -67,13 +61,7 @@ internal static class RunCommand
         var complete = SweepDefaults.Apply(spec);
         var processes = arguments.GetValue(Arguments.Processes);
 
-        var devices = await AssignDevicesAsync(
-            arguments.GetValue(Arguments.Devices),
-            complete,
-            processes,
-            terminal,
-            cancel
-        );
+        var devices = await AssignDevicesAsync(complete, processes);
         CheckDevices(complete, devices.Sum(each => each.Count), $"--processes {processes} --devices {devices[0]}");
 
         // 2. Start the servers.
@@ -84,26 +72,18 @@ internal static class RunCommand
             terminal.WriteInfo,
             cancel
         );
-        var options = devices.Select((each, i) => CreateServer(arguments, folder, $"silo-{i}", $"{each}", i == 0));
+        var options = devices.Select((each, i) => CreateServer(folder, $"silo-{i}", $"{each}", i == 0));
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";
         terminal.WriteInfo(
             $"starting {Display.Count(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
-        return await TrainAsync(spec, SpecInput.Id(arguments, spec), servers, folder, arguments, terminal, cancel);
+        return await TrainAsync(spec, SpecInput.Id(arguments, spec), servers, folder);
     }
 
     /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
-    public static async Task<ExitCode> TrainAsync(
-        SweepSpec spec,
-        string id,
-        ServerGroup servers,
-        ResultsFolder folder,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    public async Task<ExitCode> TrainAsync(SweepSpec spec, string id, ServerGroup servers, ResultsFolder folder)
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
@@ -117,7 +97,7 @@ internal static class RunCommand
                 arguments.GetValue(Arguments.Fresh)
             );
             earlier = exclusive.Earlier;
-            await ShowBoardAsync(connection.Address, $"sweeps/{id}", terminal, cancel);
+            await ShowBoardAsync(connection.Address, $"sweeps/{id}");
         }
 
         // Follow the sweep. Ctrl-C stops the sweep and waits until its trials have saved checkpoints.
@@ -126,7 +106,7 @@ internal static class RunCommand
         using var onCancel = cancel.Register(() =>
         {
             giveUp.CancelAfter(ServerGroup.StopTimeout);
-            stopping = StopAsync(servers, id, terminal, giveUp.Token);
+            stopping = StopAsync(servers, id, giveUp.Token);
         });
         try
         {
@@ -140,16 +120,16 @@ internal static class RunCommand
                 throw new CommandException(
                     ExitCode.Failed,
                     $"{trial.Id} can't continue, and nothing was deleted: {trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal)}\n"
-                        + $"add the option to this command: {BuildContinueCommand(arguments, id)}"
+                        + $"add the option to this command: {BuildContinueCommand(id)}"
                 );
             }
 
-            var code = Finish(sweep!, terminal, folder, cancel.IsCancellationRequested);
+            var code = Finish(sweep!, folder);
             if (sweep!.Status.State != State.Succeeded)
             {
                 var hasStarted = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
                 terminal.WriteInfo(
-                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {BuildContinueCommand(arguments, id)}"
+                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {BuildContinueCommand(id)}"
                 );
             }
             else
@@ -168,7 +148,7 @@ internal static class RunCommand
                     ? ExitCode.Cancelled
                     : ExitCode.Failed,
                 servers.Failure is { } failure
-                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {BuildContinueCommand(arguments, id)}"
+                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {BuildContinueCommand(id)}"
                     : $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
             );
         }
@@ -178,7 +158,7 @@ internal static class RunCommand
     /// Prints the address of the sweep's page. In a terminal, the address also logs the browser in. If the output goes to a file, prints an address
     /// without a login, because others may read the file.
     /// </summary>
-    private static async Task ShowBoardAsync(Uri server, string page, Terminal terminal, CancellationToken cancel)
+    private async Task ShowBoardAsync(Uri server, string page)
     {
         if (terminal.IsInteractive)
         {
@@ -196,14 +176,9 @@ internal static class RunCommand
     /// Returns the devices of each process. If the user didn't name any devices, divides those of this machine among the processes, but only as many
     /// as the sweep needs.
     /// </summary>
-    private static async Task<IReadOnlyList<DeviceChoice>> AssignDevicesAsync(
-        DeviceChoice? given,
-        SweepSpec complete,
-        int processes,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    private async Task<IReadOnlyList<DeviceChoice>> AssignDevicesAsync(SweepSpec complete, int processes)
     {
+        var given = arguments.GetValue(Arguments.Devices);
         var machine = await LocalMachine.ResolveDevicesAsync(given ?? DeviceChoice.All, terminal, cancel);
         if (given is { IsDefinite: true })
         {
@@ -220,7 +195,7 @@ internal static class RunCommand
     }
 
     /// <summary>Returns the command that continues this sweep: the command that the user typed, with the sweep's id at the end.</summary>
-    private static string BuildContinueCommand(ParseResult arguments, string id)
+    private string BuildContinueCommand(string id)
     {
         string[] words = [Display.Program, .. arguments.Tokens.Select(token => token.Value)];
         return string.Join(
@@ -250,7 +225,7 @@ internal static class RunCommand
         }
     }
 
-    private static async Task StopAsync(ServerGroup servers, string id, Terminal terminal, CancellationToken giveUp)
+    private async Task StopAsync(ServerGroup servers, string id, CancellationToken giveUp)
     {
         terminal.WriteInfo("saving a checkpoint and stopping; press Ctrl-C again to quit immediately");
         while (!giveUp.IsCancellationRequested)
@@ -268,7 +243,7 @@ internal static class RunCommand
         }
     }
 
-    private static ExitCode Finish(Sweep sweep, Terminal terminal, ResultsFolder folder, bool cancelled)
+    private ExitCode Finish(Sweep sweep, ResultsFolder folder)
     {
         terminal.WriteSweep(sweep);
         if (sweep.Status.State == State.Failed)
@@ -276,7 +251,7 @@ internal static class RunCommand
             terminal.WriteError($"{sweep.Id} failed: {sweep.Status.Reason}; logs: {folder.Log("*")}");
         }
 
-        return cancelled && sweep.Status.State != State.Succeeded
+        return cancel.IsCancellationRequested && sweep.Status.State != State.Succeeded
             ? ExitCode.Cancelled
             : SweepCommands.GetExitCode(sweep);
     }
