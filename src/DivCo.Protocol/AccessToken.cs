@@ -1,8 +1,8 @@
-using System.Buffers;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.RegularExpressions;
 
 namespace DivCo.Protocol;
 
@@ -16,11 +16,7 @@ public static class AccessToken
     private const int Bytes = 32;
     private const string Prefix = "divco_";
     private const string HashPrefix = "sha256:";
-    private const string UntilPrefix = "until=";
-    private const string TeamPrefix = "team=";
-    private const string TimeFormat = "yyyy-MM-dd'T'HH:mm:ss'Z'";
-
-    private static readonly SearchValues<char> _digits = SearchValues.Create("0123456789abcdef");
+    public const string TimeFormat = "yyyy-MM-dd'T'HH:mm:ss'Z'";
 
     /// <summary>Creates a token.</summary>
     /// <param name="randomness">32 bytes from a cryptographic random number generator.</param>
@@ -34,38 +30,11 @@ public static class AccessToken
     public static string Hash(string token) =>
         HashPrefix + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(token)));
 
-    public static bool IsHash(string text)
-    {
-        return text.StartsWith(HashPrefix, StringComparison.Ordinal)
-            && text.Length == HashPrefix.Length + (2 * SHA256.HashSizeInBytes)
-            && text.AsSpan(HashPrefix.Length).IndexOfAnyExcept(_digits) < 0;
-    }
+    public static bool IsHash(string text) => Regex.IsMatch(text, $@"\A{HashPrefix}[0-9a-f]{{64}}\z");
 
-    /// <summary>Parses the expiry time in a line of a token file. Null if the word isn't a valid <c>until=time</c>.</summary>
-    public static DateTimeOffset? ParseUntil(string word)
-    {
-        if (!word.StartsWith(UntilPrefix, StringComparison.Ordinal))
-        {
-            return null;
-        }
-
-        var isTime = DateTimeOffset.TryParseExact(
-            word.AsSpan(UntilPrefix.Length),
-            TimeFormat,
-            CultureInfo.InvariantCulture,
-            DateTimeStyles.AssumeUniversal,
-            out var until
-        );
-        return isTime ? until : null;
-    }
-
-    /// <summary>Parses the team in a line of a token file. Null if the word isn't a valid <c>team=name</c>.</summary>
-    public static string? ParseTeam(string word)
-    {
-        return word.StartsWith(TeamPrefix, StringComparison.Ordinal) && SweepId.IsValid(word[TeamPrefix.Length..])
-            ? word[TeamPrefix.Length..]
-            : null;
-    }
+    /// <summary>Returns the role with this name, in any case. Null if there is none.</summary>
+    public static AccessRole? ParseRole(string name) =>
+        name.All(char.IsAsciiLetter) && Enum.TryParse<AccessRole>(name, ignoreCase: true, out var role) ? role : null;
 
     /// <summary>Returns the line for a token file.</summary>
     /// <param name="until">Expiry time. Fractions of a second are dropped. Null if the token never expires.</param>
@@ -81,10 +50,10 @@ public static class AccessToken
         var line = $"{name} {role.ToString().ToLowerInvariant()} {Hash(token)}";
         if (until is { } end)
         {
-            line += $" {UntilPrefix}{end.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}";
+            line += $" until={end.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}";
         }
 
-        return team is null ? line : $"{line} {TeamPrefix}{team}";
+        return team is null ? line : $"{line} team={team}";
     }
 }
 

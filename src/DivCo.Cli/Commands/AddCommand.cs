@@ -28,24 +28,15 @@ internal static class AddCommand
         0
     );
 
-    public static readonly Option<string?> From = new("--from")
+    public static readonly Option<string?> From = new Option<string?>("--from")
     {
         Description =
             "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be any fields but lists",
         HelpName = "index",
-        Validators =
-        {
-            result =>
-            {
-                if (result.GetValueOrDefault<string>() is { } text && OriginOf(text) is null)
-                {
-                    result.AddError(
-                        $"--from {text}: must be a trial index, such as 3, or 3@200 for its checkpoint at step 200"
-                    );
-                }
-            },
-        },
-    };
+    }.Must(
+        text => OriginOf(text) is not null,
+        "must be a trial index, such as 3, or 3@200 for its checkpoint at step 200"
+    );
 
     public static readonly Option<int> Steps = Arguments.Count(
         "--steps",

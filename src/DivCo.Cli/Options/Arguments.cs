@@ -11,19 +11,15 @@ namespace DivCo.Cli.Options;
 /// <summary>Arguments and options that several commands have.</summary>
 internal static class Arguments
 {
+    private const string UsualServer = "http://127.0.0.1:7400";
+
     public static readonly Option<Uri> Server = new("--server")
     {
         Description = "Address of any server in the cluster; DIVCO_SERVER sets the default",
         HelpName = "address",
         Recursive = true,
         CustomParser = result => Address(result, result.Tokens.Single().Value),
-        DefaultValueFactory = result =>
-            Address(
-                result,
-                Environment.GetEnvironmentVariable("DIVCO_SERVER") is { Length: > 0 } address
-                    ? address
-                    : "http://127.0.0.1:7400"
-            ),
+        DefaultValueFactory = result => Address(result, ServerVariable ?? UsualServer),
     };
 
     public static readonly Option<string?> Authority = new("--ca")
@@ -35,28 +31,20 @@ internal static class Arguments
         DefaultValueFactory = _ => Environment.GetEnvironmentVariable("DIVCO_CA"),
     };
 
-    public static readonly Option<OutputFormat> Output = new("--output", "-o")
+    public static readonly Option<OutputFormat> Output = new Option<OutputFormat>("--output", "-o")
     {
         Description = "text or json; with json, the last line is a single object",
         HelpName = "format",
         Recursive = true,
-        CustomParser = result =>
-        {
-            if (result.Tokens.Single().Value is not ("text" or "json"))
-            {
-                result.AddError($"--output {result.Tokens.Single().Value}: must be text or json");
-            }
-
-            return result.Tokens.Single().Value == "json" ? OutputFormat.Json : OutputFormat.Text;
-        },
-    };
+    }.Must(text => text is "text" or "json", "must be text or json");
 
     public static readonly Argument<string> File = new("file") { Description = "Sweep file (YAML)" };
 
-    public static readonly Argument<string?> Field = Optional(
-        "field",
-        "Field or group, such as trial.tau, tau or limits (default: all)"
-    );
+    public static readonly Argument<string?> Field = new("field")
+    {
+        Description = "Field or group, such as trial.tau, tau or limits (default: all)",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
     public static readonly Argument<string> Sweep = Checked(
         "sweep",
         "Id of a sweep",
@@ -151,21 +139,11 @@ internal static class Arguments
         (int)ushort.MaxValue
     );
 
-    public static readonly Option<string?> AllowedHosts = new("--allowed-hosts")
+    public static readonly Option<string?> AllowedHosts = new Option<string?>("--allowed-hosts")
     {
         Description = Board.AllowedHosts.Help,
         HelpName = "names",
-        Validators =
-        {
-            result =>
-            {
-                if (result.Tokens is [{ Value: var names }] && !Regex.IsMatch(names, Board.AllowedHosts.Pattern))
-                {
-                    result.AddError($"--allowed-hosts {names}: {Board.AllowedHosts.Rule}");
-                }
-            },
-        },
-    };
+    }.Must(names => Regex.IsMatch(names, Board.AllowedHosts.Pattern), Board.AllowedHosts.Rule);
 
     public const string UsualResults = "results";
 
@@ -176,22 +154,12 @@ internal static class Arguments
         DefaultValueFactory = _ => UsualResults,
     };
 
-    public static readonly Option<string?> Id = new("--id")
+    public static readonly Option<string?> Id = new Option<string?>("--id")
     {
         Description =
             "Id of the sweep (default: its name and 6 random characters; for run in a Slurm job, its name); with the id and spec of an earlier sweep, continues it",
         HelpName = "id",
-        Validators =
-        {
-            result =>
-            {
-                if (result.GetValueOrDefault<string>() is { } id && !SweepId.IsValid(id))
-                {
-                    result.AddError($"--id {id}: must be {SweepId.Allowed}");
-                }
-            },
-        },
-    };
+    }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
 
     public static readonly Option<string?> Tag = new("--tag")
     {
@@ -224,23 +192,11 @@ internal static class Arguments
         HelpName = "folder",
         DefaultValueFactory = _ => "certs",
     };
-    public static readonly Option<string[]> Hosts = new("--host")
+    public static readonly Option<string[]> Hosts = new Option<string[]>("--host")
     {
         Description = "Host name or IP address of a server; can be repeated, localhost is always included",
         HelpName = "host",
-        Validators =
-        {
-            result =>
-            {
-                foreach (
-                    var token in result.Tokens.Where(token => Uri.CheckHostName(token.Value) == UriHostNameType.Unknown)
-                )
-                {
-                    result.AddError($"--host {token.Value}: must be a host name or an IP address");
-                }
-            },
-        },
-    };
+    }.Must(host => Uri.CheckHostName(host) != UriHostNameType.Unknown, "must be a host name or an IP address");
 
     public static readonly Option<int> Days = Count("--days", "Days until the certificates expire", 3650, 365);
     public static readonly Argument<string> TokenName = Checked(
@@ -249,26 +205,12 @@ internal static class Arguments
         SweepId.IsValid,
         $"not a valid name; use {SweepId.Allowed}"
     );
-    public static readonly Option<AccessRole> Role = new("--role")
+    public static readonly Option<AccessRole> Role = new Option<AccessRole>("--role")
     {
         Description = "viewer (read only), submitter (submit sweeps and change their own) or operator (everything)",
         HelpName = "role",
         DefaultValueFactory = _ => AccessRole.Submitter,
-        CustomParser = result =>
-        {
-            if (
-                Enum.TryParse<AccessRole>(result.Tokens.Single().Value, ignoreCase: true, out var role)
-                && Enum.IsDefined(role)
-                && !char.IsAsciiDigit(result.Tokens.Single().Value[0])
-            )
-            {
-                return role;
-            }
-
-            result.AddError($"--role {result.Tokens.Single().Value}: must be viewer, submitter or operator");
-            return AccessRole.Viewer;
-        },
-    };
+    }.Must(role => AccessToken.ParseRole(role) is not null, "must be viewer, submitter or operator");
 
     public static readonly Option<int> TokenDays = Count(
         "--days",
@@ -276,21 +218,11 @@ internal static class Arguments
         3650,
         0
     );
-    public static readonly Option<string?> TokenTeam = new("--team")
+    public static readonly Option<string?> TokenTeam = new Option<string?>("--team")
     {
         Description = "Team of the token's owner, which appears on sweeps and in metrics",
         HelpName = "team",
-        Validators =
-        {
-            result =>
-            {
-                if (result.GetValueOrDefault<string>() is { } team && !SweepId.IsValid(team))
-                {
-                    result.AddError($"--team {team}: must be {SweepId.Allowed}");
-                }
-            },
-        },
-    };
+    }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
     public static readonly Option<string> TokenFile = new("--file")
     {
         Description = "Token file of the servers, which contains only hashes",
@@ -300,8 +232,10 @@ internal static class Arguments
 
     /// <summary>Returns whether the user named a server, with --server or DIVCO_SERVER.</summary>
     public static bool NamesServer(ParseResult arguments) =>
-        arguments.GetResult(Server) is { Implicit: false }
-        || Environment.GetEnvironmentVariable("DIVCO_SERVER") is { Length: > 0 };
+        arguments.GetResult(Server) is { Implicit: false } || ServerVariable is not null;
+
+    private static string? ServerVariable =>
+        Environment.GetEnvironmentVariable("DIVCO_SERVER") is { Length: > 0 } address ? address : null;
 
     /// <param name="fallback">The default. 0 if the command decides, or if the option is optional.</param>
     internal static Option<int> Count(string name, string description, int max, int fallback, int min = 1) =>
@@ -327,22 +261,26 @@ internal static class Arguments
 
     /// <summary>Creates an option whose value is one of two words. The first is the default.</summary>
     internal static Option<string> Either(string name, string description, string usual, string other) =>
-        new(name)
+        new Option<string>(name)
         {
             Description = description,
             HelpName = $"{usual}|{other}",
             DefaultValueFactory = _ => usual,
-            Validators =
+        }.Must(value => value == usual || value == other, $"must be {usual} or {other}");
+
+    /// <summary>Adds a rule for the values of an option.</summary>
+    /// <param name="rule">The end of the error message, after the option and the value.</param>
+    internal static Option<T> Must<T>(this Option<T> option, Func<string, bool> holds, string rule)
+    {
+        option.Validators.Add(result =>
+        {
+            foreach (var token in result.Tokens.Where(token => !holds(token.Value)))
             {
-                result =>
-                {
-                    if (result.Tokens is [{ Value: var value }] && value != usual && value != other)
-                    {
-                        result.AddError($"{name} {value}: must be {usual} or {other}");
-                    }
-                },
-            },
-        };
+                result.AddError($"{option.Name} {token.Value}: {rule}");
+            }
+        });
+        return option;
+    }
 
     private static T Parse<T>(ArgumentResult result, string name, T min, T max)
         where T : struct, INumber<T>
@@ -377,9 +315,6 @@ internal static class Arguments
             },
         };
 
-    private static Argument<string?> Optional(string name, string description) =>
-        new(name) { Description = description, Arity = ArgumentArity.ZeroOrOne };
-
     private static Uri Address(ArgumentResult result, string text)
     {
         if (Uri.TryCreate(text, UriKind.Absolute, out var address) && address.Scheme is "http" or "https")
@@ -388,6 +323,6 @@ internal static class Arguments
         }
 
         result.AddError($"'{text}' is not a server address; expected http://host:port");
-        return new Uri("http://127.0.0.1:7400");
+        return new Uri(UsualServer);
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Protocol;
@@ -39,44 +40,16 @@ internal sealed class TokenFile
                 continue;
             }
 
-            var role = AccessRole.Viewer;
-            var (until, team) = ((DateTimeOffset?)null, (string?)null);
-            var isRepeated = !names.Add(words[0]);
-            string? fault = null;
-            if (words.Length < 3)
+            var (holder, fault) = ParseLine(words);
+            if (names.Add(words[0]) && holder is not null)
             {
-                fault = "expected a name, a role, a hash and optionally until=<time> and team=<name>";
-            }
-            else if (
-                !Enum.TryParse(words[1], ignoreCase: true, out role)
-                || !Enum.IsDefined(role)
-                || char.IsAsciiDigit(words[1][0])
-            )
-            {
-                fault = $"'{words[1]}' is not a role; use viewer, submitter or operator";
-            }
-            else if (!AccessToken.IsHash(words[2]))
-            {
-                fault =
-                    "the third word is not a token's hash; expected sha256: and 64 digits 0-9a-f, never the token itself";
-            }
-            else if (FindWrongOption(words[3..], out until, out team) is { } wrong)
-            {
-                fault = wrong;
-            }
-            else if (isRepeated)
-            {
-                fault = $"{words[0]} already has a line";
-            }
-
-            if (fault is not null)
-            {
-                inDoubt.Add(words[0]);
-                errors.Add($"{name}, line {number + 1}: {fault}; run 'divco token' to write a valid line");
+                tokens.Add((Encoding.ASCII.GetBytes(words[2]), holder));
                 continue;
             }
 
-            tokens.Add((Encoding.ASCII.GetBytes(words[2]), new TokenHolder(words[0], role, until, team)));
+            inDoubt.Add(words[0]);
+            fault ??= $"{words[0]} already has a line";
+            errors.Add($"{name}, line {number + 1}: {fault}; run 'divco token' to write a valid line");
         }
 
         if (tokens.Count == 0 && errors.Count == 0)
@@ -89,28 +62,55 @@ internal sealed class TokenFile
         return (new TokenFile(name, lines, tokens), errors);
     }
 
-    /// <summary>Reads the words after the hash. Returns an error message, or null if the words are valid.</summary>
-    private static string? FindWrongOption(string[] words, out DateTimeOffset? until, out string? team)
+    /// <returns>The holder of a valid line, or else the error.</returns>
+    private static (TokenHolder? Holder, string? Fault) ParseLine(string[] words)
     {
-        (until, team) = (null, null);
-        foreach (var word in words)
+        if (words is not [var name, var word, var hash, .. var options])
         {
-            if (until is null && AccessToken.ParseUntil(word) is { } time)
+            return (null, "expected a name, a role, a hash and optionally until=<time> and team=<name>");
+        }
+
+        if (AccessToken.ParseRole(word) is not { } role)
+        {
+            return (null, $"'{word}' is not a role; use viewer, submitter or operator");
+        }
+
+        if (!AccessToken.IsHash(hash))
+        {
+            return (
+                null,
+                "the third word is not a token's hash; expected sha256: and 64 digits 0-9a-f, never the token itself"
+            );
+        }
+
+        var holder = new TokenHolder(name, role);
+        foreach (var option in options)
+        {
+            holder = option.Split('=') switch
             {
-                until = time;
-            }
-            else if (team is null && AccessToken.ParseTeam(word) is { } name)
+                ["until", var text] when holder.Until is null && ParseTime(text) is { } time => holder with
+                {
+                    Until = time,
+                },
+                ["team", var team] when holder.Team is null && SweepId.IsValid(team) => holder with { Team = team },
+                _ => null,
+            };
+            if (holder is null)
             {
-                team = name;
-            }
-            else
-            {
-                return $"'{word}' is not an expiry time or a team; write until=2027-01-31T00:00:00Z or team=vision, each once";
+                return (
+                    null,
+                    $"'{option}' is not an expiry time or a team; write until=2027-01-31T00:00:00Z or team=vision, each once"
+                );
             }
         }
 
-        return null;
+        return (holder, null);
     }
+
+    private static DateTimeOffset? ParseTime(string text) =>
+        DateTimeOffset.TryParseExact(text, AccessToken.TimeFormat, null, DateTimeStyles.AssumeUniversal, out var time)
+            ? time
+            : null;
 
     /// <summary>
     /// Finds the holder of a token. The search takes equally long for all tokens, so that its duration reveals nothing about the token.
