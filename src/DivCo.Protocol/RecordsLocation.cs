@@ -47,10 +47,8 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     /// <summary>Writes the note, so that later runs with the same results folder find the records.</summary>
     public void WriteMarker(string results)
     {
-        var next = $"{MarkerPath(results)}.{Guid.NewGuid():N}";
-        Directory.CreateDirectory(Path.GetDirectoryName(next)!);
-        File.WriteAllText(next, JsonSerializer.Serialize(this, _options) + "\n");
-        File.Move(next, MarkerPath(results), overwrite: true);
+        Directory.CreateDirectory(Path.GetDirectoryName(MarkerPath(results))!);
+        AtomicFile.Write(MarkerPath(results), JsonSerializer.Serialize(this, _options) + "\n");
     }
 
     private static bool IsSame(string folder, string other) =>

@@ -49,8 +49,7 @@ internal sealed class JobFolder : IDisposable
     public void Write(Func<TaskNote, TaskNote> change)
     {
         _own = change(_own);
-        File.WriteAllText($"{PathOf(_rank)}.next", JsonSerializer.Serialize(_own));
-        File.Move($"{PathOf(_rank)}.next", PathOf(_rank), overwrite: true);
+        AtomicFile.Write(PathOf(_rank), JsonSerializer.Serialize(_own));
     }
 
     /// <summary>Notes that this task has ended. If that fails, the others notice it from the silence.</summary>

@@ -25,11 +25,7 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
             return "the peer sent no certificate";
         }
 
-        using var chain = new X509Chain();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
+        using var chain = CreateChain();
         chain.ChainPolicy.VerificationTimeIgnored = false;
         chain.ChainPolicy.VerificationTime = now.LocalDateTime;
         chain.ChainPolicy.ApplicationPolicy.Add(purpose);
@@ -49,14 +45,20 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
     /// </summary>
     public X509Certificate2 FindAuthority(X509Certificate2 certificate)
     {
-        using var chain = new X509Chain();
+        using var chain = CreateChain();
+        chain.Build(certificate);
+        var root = chain.ChainElements[^1].Certificate;
+        return authorities.FirstOrDefault(authority => authority.Thumbprint == root.Thumbprint) ?? root;
+    }
+
+    private X509Chain CreateChain()
+    {
+        var chain = new X509Chain();
         chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
         chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
         chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.Build(certificate);
-        var root = chain.ChainElements[^1].Certificate;
-        return authorities.FirstOrDefault(authority => authority.Thumbprint == root.Thumbprint) ?? root;
+        return chain;
     }
 
     private static string DescribeStatus(X509ChainStatus status) =>

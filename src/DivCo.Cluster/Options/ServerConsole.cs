@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using DivCo.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
 
@@ -123,7 +124,7 @@ internal static class ServerConsole
 /// <summary>The file from which the parent process learns that the server is ready, and at which addresses.</summary>
 internal static class ReadyFile
 {
-    public static async Task Write(ServerOptions options, CancellationToken cancellation)
+    public static void Write(ServerOptions options)
     {
         if (options.Settings.ReadyFile is not { } path)
         {
@@ -137,9 +138,7 @@ internal static class ReadyFile
             exchange = options.Role == ServerRole.Gateway ? null : FormatAddress(options.ExchangeAddress),
             admin = FormatAddress(options.AdminAddress),
         };
-        var next = path + ".next";
-        await File.WriteAllTextAsync(next, JsonSerializer.Serialize(ready), cancellation);
-        File.Move(next, path, overwrite: true);
+        AtomicFile.Write(path, JsonSerializer.Serialize(ready));
     }
 
     private static string FormatAddress(Uri address) => address.ToString().TrimEnd('/');

@@ -108,7 +108,7 @@ internal static class Server
             ];
         }
 
-        await ReadyFile.Write(options, cancellation);
+        ReadyFile.Write(options);
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Data)]);
         await app.WaitForShutdownAsync(cancellation);
     }

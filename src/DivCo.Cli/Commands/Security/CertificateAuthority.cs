@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using DivCo.Cluster.Options;
 
 namespace DivCo.Cli.Commands;
 
@@ -10,15 +11,6 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal sealed class CertificateAuthority(X509Certificate2 certificate) : IDisposable
 {
-    /// <summary>
-    /// A name that every silo certificate contains, in addition to the names of its hosts. Silos and gateways only connect to servers whose
-    /// certificate has this name.
-    /// </summary>
-    public const string SiloName = "silo.divco.internal";
-
-    private const string ServerPurpose = "1.3.6.1.5.5.7.3.1",
-        ClientPurpose = "1.3.6.1.5.5.7.3.2";
-
     /// <summary>Certificates are valid from five minutes before they are issued, because the clocks of other machines may be slow.</summary>
     private static readonly TimeSpan _slack = TimeSpan.FromMinutes(5);
 
@@ -40,20 +32,26 @@ internal sealed class CertificateAuthority(X509Certificate2 certificate) : IDisp
     /// Issues a certificate that silos and gateways use for connections between each other, as client and as server.
     /// </summary>
     public X509Certificate2 IssueSilo(IReadOnlyList<string> hosts, DateTimeOffset now, TimeSpan life) =>
-        Issue("DivCo.Cluster silo", [SiloName, .. hosts], [ServerPurpose, ClientPurpose], now, life);
+        Issue(
+            "DivCo.Cluster silo",
+            [PeerTrust.SiloName, .. hosts],
+            [PeerTrust.ServerPurpose, PeerTrust.ClientPurpose],
+            now,
+            life
+        );
 
     /// <summary>
     /// Issues a certificate for the public API. <paramref name="hosts"/> are the names and addresses that users connect to.
     /// </summary>
     public X509Certificate2 IssueApi(IReadOnlyList<string> hosts, DateTimeOffset now, TimeSpan life) =>
-        Issue("DivCo.Cluster API", hosts, [ServerPurpose], now, life);
+        Issue("DivCo.Cluster API", hosts, [PeerTrust.ServerPurpose], now, life);
 
     public void Dispose() => certificate.Dispose();
 
     private X509Certificate2 Issue(
         string name,
         IReadOnlyList<string> hosts,
-        string[] purposes,
+        OidCollection purposes,
         DateTimeOffset now,
         TimeSpan life
     )
@@ -64,9 +62,7 @@ internal sealed class CertificateAuthority(X509Certificate2 certificate) : IDisp
         request.CertificateExtensions.Add(
             new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, critical: true)
         );
-        request.CertificateExtensions.Add(
-            new X509EnhancedKeyUsageExtension([.. purposes.Select(purpose => new Oid(purpose))], critical: false)
-        );
+        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(purposes, critical: false));
         request.CertificateExtensions.Add(Names(hosts));
         request.CertificateExtensions.Add(
             X509AuthorityKeyIdentifierExtension.CreateFromCertificate(certificate, true, false)

@@ -39,49 +39,11 @@ internal sealed class CertificateFolder(string path)
         }
     }
 
-    public void WriteAuthority(CertificateAuthority authority) => Write(Authority, authority.Certificate);
-
     public void Write(string name, X509Certificate2 certificate)
     {
-        Directory.CreateDirectory(Path);
-        WriteNew(PathOf(name, "key"), Key(certificate), UnixFileMode.UserRead | UnixFileMode.UserWrite);
-        WriteNew(
-            PathOf(name, "crt"),
-            certificate.ExportCertificatePem() + "\n",
-            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.OtherRead
-        );
-    }
-
-    private static string Key(X509Certificate2 certificate)
-    {
         using var key = certificate.GetECDsaPrivateKey()!;
-        return key.ExportPkcs8PrivateKeyPem() + "\n";
-    }
-
-    /// <summary>
-    /// Writes a file, and replaces an existing one atomically. Creates the file with its final permissions, so that other users can't read a key even
-    /// for a moment.
-    /// </summary>
-    private static void WriteNew(string file, string text, UnixFileMode mode)
-    {
-        var next = file + ".next";
-        Deletion.Delete(new WorkingFile(next));
-        using (
-            var stream = new FileStream(
-                next,
-                new FileStreamOptions
-                {
-                    Mode = FileMode.CreateNew,
-                    Access = FileAccess.Write,
-                    UnixCreateMode = mode,
-                }
-            )
-        )
-        using (var writer = new StreamWriter(stream))
-        {
-            writer.Write(text);
-        }
-
-        File.Move(next, file, overwrite: true);
+        Directory.CreateDirectory(Path);
+        AtomicFile.Write(PathOf(name, "key"), key.ExportPkcs8PrivateKeyPem() + "\n", AtomicFile.Private);
+        AtomicFile.Write(PathOf(name, "crt"), certificate.ExportCertificatePem() + "\n");
     }
 }

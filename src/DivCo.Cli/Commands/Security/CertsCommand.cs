@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 
@@ -14,45 +13,41 @@ internal static class CertsCommand
     {
         var now = TimeProvider.System.GetUtcNow();
         var life = TimeSpan.FromDays(arguments.GetRequiredValue(Arguments.Days));
-        string[] hosts = [.. arguments.GetValue(Arguments.Hosts) ?? [], "localhost", "127.0.0.1", "::1"];
+        var hosts = (arguments.GetValue(Arguments.Hosts) ?? []).Union(["localhost", "127.0.0.1", "::1"]).ToList();
         var folder = new CertificateFolder(arguments.GetRequiredValue(Arguments.CertificateFolder));
         var isNew = !folder.HasAuthority;
         using var authority = isNew ? CertificateAuthority.Create(now, _authorityLife) : folder.OpenAuthority(now);
         if (isNew)
         {
-            folder.WriteAuthority(authority);
+            folder.Write("ca", authority.Certificate);
         }
 
-        using (var silo = authority.IssueSilo([.. hosts.Distinct()], now, life))
-        using (var api = authority.IssueApi([.. hosts.Distinct()], now, life))
-        {
-            folder.Write("silo", silo);
-            folder.Write("api", api);
-            terminal.WriteInfo(
-                isNew
-                    ? $"created a new authority: {folder.PathOf("ca", "crt")} (keep its private key off the servers)"
-                    : $"used the existing authority: {folder.PathOf("ca", "crt")}"
-            );
-            terminal.WriteInfo(
-                $"for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf("api", "crt")} and api.key; valid until {silo.NotAfter.ToUniversalTime():u}"
-            );
-            terminal.WriteInfo(
-                $"start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={folder.PathOf("ca", "crt")}"
-            );
-            if (terminal.Json)
+        using var silo = authority.IssueSilo(hosts, now, life);
+        using var api = authority.IssueApi(hosts, now, life);
+        folder.Write("silo", silo);
+        folder.Write("api", api);
+        var (ca, until) = (folder.PathOf("ca", "crt"), silo.NotAfter.ToUniversalTime().ToString("u"));
+        terminal.WriteResult(
+            new
             {
-                terminal.WriteJson(
-                    new JsonObject
-                    {
-                        ["folder"] = folder.Path,
-                        ["new_authority"] = isNew,
-                        ["hosts"] = new JsonArray([.. hosts.Distinct().Select(host => (JsonNode)host)]),
-                        ["not_after"] = silo.NotAfter.ToUniversalTime().ToString("u"),
-                    }
-                );
-            }
-        }
-
+                folder = folder.Path,
+                new_authority = isNew,
+                hosts,
+                not_after = until,
+            },
+            $"""
+            {(
+                isNew
+                    ? $"created a new authority: {ca} (keep its private key off the servers)"
+                    : $"used the existing authority: {ca}"
+            )}
+            for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf(
+                "api",
+                "crt"
+            )} and api.key; valid until {until}
+            start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={ca}
+            """
+        );
         return Task.FromResult(ExitCode.Ok);
     }
 
@@ -62,7 +57,7 @@ internal static class CertsCommand
         var (now, folder) = (TimeProvider.System.GetUtcNow(), new CertificateFolder(path));
         using var authority = CertificateAuthority.Create(now, _authorityLife);
         using var silo = authority.IssueSilo([], now, _authorityLife);
-        folder.WriteAuthority(authority);
+        folder.Write("ca", authority.Certificate);
         folder.Write("silo", silo);
         folder.Write("api", silo); // a server needs these files, although a job's API doesn't use TLS
     }

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Security.Cryptography;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
@@ -17,12 +16,8 @@ internal static class TokenCommand
             arguments.GetValue(Arguments.Role),
             arguments.GetRequiredValue(Arguments.TokenFile)
         );
-        if (
-            File.Exists(file)
-            && (await File.ReadAllLinesAsync(file, cancel)).Any(line =>
-                line.StartsWith(name + " ", StringComparison.Ordinal)
-            )
-        )
+        var known = File.Exists(file) ? await File.ReadAllTextAsync(file, cancel) : "";
+        if ($"\n{known}".Contains($"\n{name} ", StringComparison.Ordinal))
         {
             throw new CommandException(
                 ExitCode.Usage,
@@ -35,36 +30,23 @@ internal static class TokenCommand
         var until = arguments.GetValue(Arguments.TokenDays) is > 0 and var days
             ? TimeProvider.System.GetUtcNow().AddDays(days)
             : (DateTimeOffset?)null;
-        var separator =
-            File.Exists(file)
-            && await File.ReadAllTextAsync(file, cancel) is { Length: > 0 } text
-            && !text.EndsWith('\n')
-                ? "\n"
-                : "";
-        await File.AppendAllTextAsync(
-            file,
-            separator + AccessToken.CreateLine(name, role, token, until, team) + "\n",
-            cancel
+        var line = AccessToken.CreateLine(name, role, token, until, team);
+        await File.AppendAllTextAsync(file, known is [.., not '\n'] ? $"\n{line}\n" : $"{line}\n", cancel);
+        var word = role.ToString().ToLowerInvariant();
+        terminal.WriteRemark(
+            $"added {name} as {word} to {file}; this is the only time that the token is shown; to use it: export DIVCO_TOKEN=..."
         );
-        if (terminal.Json)
-        {
-            terminal.WriteJson(
-                new JsonObject
-                {
-                    ["name"] = name,
-                    ["role"] = role.ToString().ToLowerInvariant(),
-                    ["team"] = team,
-                    ["file"] = Path.GetFullPath(file),
-                    ["token"] = token,
-                }
-            );
-            return ExitCode.Ok;
-        }
-
-        terminal.Error.WriteLine(
-            $"added {name} as {role.ToString().ToLowerInvariant()} to {file}; this is the only time that the token is shown; to use it: export DIVCO_TOKEN=..."
+        terminal.WriteResult(
+            new
+            {
+                name,
+                role = word,
+                team,
+                file = Path.GetFullPath(file),
+                token,
+            },
+            token
         );
-        terminal.Out.WriteLine(token);
         return ExitCode.Ok;
     }
 }

@@ -15,7 +15,6 @@ internal sealed class ClusterKey(string token)
 {
     public const string FileName = "key";
 
-    private const UnixFileMode Mine = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private readonly byte[] _header = Encoding.UTF8.GetBytes($"Bearer {token}");
 
     public string Token => token;
@@ -30,21 +29,19 @@ internal sealed class ClusterKey(string token)
         var path = Path.Combine(folder, FileName);
         if (!File.Exists(path))
         {
-            var temporary = $"{path}.{Guid.NewGuid():N}";
-            Write(temporary, CreateToken());
             try
             {
-                File.Move(temporary, path, overwrite: false);
+                AtomicFile.Write(path, CreateToken() + "\n", AtomicFile.Private, overwrite: false);
             }
             catch (IOException) when (File.Exists(path))
             {
-                Deletion.Delete(new WorkingFile(temporary));
+                // Another server was faster.
             }
         }
 
-        if (File.GetUnixFileMode(path) != Mine)
+        if (File.GetUnixFileMode(path) != AtomicFile.Private)
         {
-            File.SetUnixFileMode(path, Mine);
+            File.SetUnixFileMode(path, AtomicFile.Private);
         }
 
         // Anybody could guess an empty or cut-off key.
@@ -89,10 +86,7 @@ internal sealed class ClusterKey(string token)
         try
         {
             LocalKey.CreateFolder(folder);
-            var path = Path.Combine(folder, $"{port}");
-            var temporary = $"{path}.{Guid.NewGuid():N}";
-            Write(temporary, token);
-            File.Move(temporary, path, overwrite: true);
+            AtomicFile.Write(Path.Combine(folder, $"{port}"), token + "\n", AtomicFile.Private);
             return null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -106,19 +100,4 @@ internal sealed class ClusterKey(string token)
             Encoding.UTF8.GetBytes(call.Request.Headers.Authorization.ToString()),
             _header
         );
-
-    private static void Write(string path, string text)
-    {
-        using var file = new FileStream(
-            path,
-            new FileStreamOptions
-            {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                UnixCreateMode = Mine,
-            }
-        );
-        file.Write(Encoding.UTF8.GetBytes(text + "\n"));
-        file.Flush(flushToDisk: true);
-    }
 }
