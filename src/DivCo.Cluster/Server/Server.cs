@@ -395,7 +395,6 @@ internal static class Server
     private static void AddApi(this WebApplicationBuilder builder, ServerOptions options)
     {
         builder.Services.AddAccess(options);
-        builder.Services.AddSingleton<AccessLogInterceptor>();
         builder.Services.AddSingleton(new UploadFolder(options.Results, TimeProvider.System));
         builder.Services.AddHostedService<UploadCleanup>();
         builder
@@ -409,7 +408,7 @@ internal static class Server
         static void Guard<T>(Grpc.AspNetCore.Server.GrpcServiceOptions<T> service)
             where T : class
         {
-            service.Interceptors.Add<AccessLogInterceptor>();
+            service.Interceptors.Add<AccessLog>();
             service.Interceptors.Add<TransientFailures>();
         }
     }

@@ -1,6 +1,5 @@
 using DivCo.Cluster.Storage;
 using Grpc.Core;
-using Grpc.Core.Interceptors;
 
 namespace DivCo.Cluster.Server;
 
@@ -10,18 +9,17 @@ namespace DivCo.Cluster.Server;
 /// error that says what to do.
 /// </summary>
 /// <param name="records">The cluster's records in Redis. Null if the records are in a folder.</param>
-internal sealed class TransientFailures(RedisRecords? records = null) : Interceptor
+internal sealed class TransientFailures(RedisRecords? records = null) : CallWrapper
 {
-    public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
-        TRequest request,
-        ServerCallContext context,
-        UnaryServerMethod<TRequest, TResponse> continuation
-    )
+    protected override Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call) =>
+        type == MethodType.Unary ? RunUnary(call) : RunStream(call);
+
+    private async Task RunUnary(Func<Task> call)
     {
         ThrowIfRecordsLost();
         try
         {
-            return await continuation(request, context);
+            await call();
         }
         catch (Exception e) when (Obstacle.FromException(e) is { IsRedis: false } obstacle)
         {
@@ -45,20 +43,6 @@ internal sealed class TransientFailures(RedisRecords? records = null) : Intercep
             throw Unavailable(e);
         }
     }
-
-    public override Task ServerStreamingServerHandler<TRequest, TResponse>(
-        TRequest request,
-        IServerStreamWriter<TResponse> responseStream,
-        ServerCallContext context,
-        ServerStreamingServerMethod<TRequest, TResponse> continuation
-    ) => RunStream(() => continuation(request, responseStream, context));
-
-    public override Task DuplexStreamingServerHandler<TRequest, TResponse>(
-        IAsyncStreamReader<TRequest> requestStream,
-        IServerStreamWriter<TResponse> responseStream,
-        ServerCallContext context,
-        DuplexStreamingServerMethod<TRequest, TResponse> continuation
-    ) => RunStream(() => continuation(requestStream, responseStream, context));
 
     private async Task RunStream(Func<Task> call)
     {

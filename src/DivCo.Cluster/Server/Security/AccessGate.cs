@@ -2,7 +2,6 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using Google.Protobuf;
 using Grpc.Core;
-using Grpc.Core.Interceptors;
 
 namespace DivCo.Cluster.Server;
 
@@ -147,26 +146,11 @@ internal sealed record Caller(string Name)
 
 /// <summary>
 /// Audit log of the public API. The log contains every call that can change something, with its outcome, and every call that was denied. It never
-/// contains tokens.
+/// contains tokens. If a call ends because its token was revoked, this class also sends that reason to the client.
 /// </summary>
-internal sealed class AccessLog(ILogger<AccessLog> log)
+internal sealed class AccessLog(ILogger<AccessLog> log) : CallWrapper
 {
     private const int MaxRequest = 512;
-
-    public void LogOutcome(string caller, ServerCallContext context, object request, StatusCode outcome)
-    {
-        if (AccessRules.IsChange(context.Method))
-        {
-            log.LogInformation(
-                "{Caller} at {Peer}: {Method} {Request}: {Outcome}",
-                caller,
-                context.Peer,
-                context.Method,
-                Shorten(request),
-                outcome
-            );
-        }
-    }
 
     public void LogDenial(string? caller, string peer, string? method, string reason) =>
         log.LogWarning(
@@ -177,68 +161,38 @@ internal sealed class AccessLog(ILogger<AccessLog> log)
             reason
         );
 
-    private static string Shorten(object request) => Shorten(JsonFormatter.Default.Format((IMessage)request));
-
-    private static string Shorten(string text) => text.Length <= MaxRequest ? text : text[..MaxRequest] + "...";
-}
-
-/// <summary>
-/// Interceptor that writes the audit log. If a stream ends because the client's token was revoked, it also sends this reason to the client.
-/// </summary>
-internal sealed class AccessLogInterceptor(AccessLog log) : Interceptor
-{
-    public override Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
-        TRequest request,
-        ServerCallContext context,
-        UnaryServerMethod<TRequest, TResponse> continuation
-    ) => RunLogged(context, request, () => continuation(request, context));
-
-    /// <summary>Logs the call without the content of its requests, which arrive as a stream.</summary>
-    public override Task DuplexStreamingServerHandler<TRequest, TResponse>(
-        IAsyncStreamReader<TRequest> requestStream,
-        IServerStreamWriter<TResponse> responseStream,
-        ServerCallContext context,
-        DuplexStreamingServerMethod<TRequest, TResponse> continuation
-    ) => RunLogged(context, new Google.Protobuf.WellKnownTypes.Empty(), async () =>
-        {
-            await continuation(requestStream, responseStream, context);
-            return true;
-        });
-
-    private async Task<TResponse> RunLogged<TResponse>(
-        ServerCallContext context,
-        object request,
-        Func<Task<TResponse>> answer
-    )
+    protected override async Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call)
     {
-        var caller = AccessGate.CallerOf(context.GetHttpContext()).Name;
+        var outcome = StatusCode.OK;
         try
         {
-            var response = await answer();
-            log.LogOutcome(caller, context, request, StatusCode.OK);
-            return response;
-        }
-        catch (Exception e)
-        {
-            log.LogOutcome(caller, context, request, e is RpcException known ? known.StatusCode : StatusCode.Unknown);
-            throw;
-        }
-    }
-
-    public override async Task ServerStreamingServerHandler<TRequest, TResponse>(
-        TRequest request,
-        IServerStreamWriter<TResponse> responseStream,
-        ServerCallContext context,
-        ServerStreamingServerMethod<TRequest, TResponse> continuation
-    )
-    {
-        try
-        {
-            await continuation(request, responseStream, context);
+            await call();
         }
         catch (Exception e) when (AccessGate.RevocationOf(context.GetHttpContext()) is { } reason)
         {
-            throw new RpcException(new Status(StatusCode.Unauthenticated, reason, e));
+            outcome = StatusCode.Unauthenticated;
+            throw new RpcException(new Status(outcome, reason, e));
+        }
+        catch (Exception e)
+        {
+            outcome = e is RpcException known ? known.StatusCode : StatusCode.Unknown;
+            throw;
+        }
+        finally
+        {
+            if (AccessRules.IsChange(context.Method))
+            {
+                log.LogInformation(
+                    "{Caller} at {Peer}: {Method} {Request}: {Outcome}",
+                    AccessGate.CallerOf(context.GetHttpContext()).Name,
+                    context.Peer,
+                    context.Method,
+                    Shorten(request is IMessage message ? JsonFormatter.Default.Format(message) : "{ }"),
+                    outcome
+                );
+            }
         }
     }
+
+    private static string Shorten(string text) => text.Length <= MaxRequest ? text : text[..MaxRequest] + "...";
 }

@@ -1,5 +1,4 @@
 using Grpc.Core;
-using Grpc.Core.Interceptors;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -9,7 +8,7 @@ namespace DivCo.Cluster.Server;
 /// An interceptor that answers malformed requests with INVALID_ARGUMENT and doesn't log them. By default, gRPC answers UNKNOWN and logs a stack
 /// trace, so any client could fill the log. Since gRPC's own log is off, this class logs the exceptions of the service methods.
 /// </summary>
-internal sealed class MalformedRequests(ILogger<MalformedRequests> log) : Interceptor
+internal sealed class MalformedRequests(ILogger<MalformedRequests> log) : CallWrapper
 {
     /// <summary>The log category in which gRPC reports failed calls, including malformed ones.</summary>
     public const string LogOfGrpc = "Grpc.AspNetCore.Server.ServerCallHandler";
@@ -39,36 +38,16 @@ internal sealed class MalformedRequests(ILogger<MalformedRequests> log) : Interc
         }
     }
 
-    public override Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
-        TRequest request,
-        ServerCallContext context,
-        UnaryServerMethod<TRequest, TResponse> continuation
-    ) => Read(context, () => continuation(request, context));
+    /// <summary>Treats a client's stream as valid from the start, because its method reports malformed messages. Duplex methods don't.</summary>
+    protected override Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call) =>
+        type == MethodType.DuplexStreaming ? call() : Read(context, call);
 
-    public override Task ServerStreamingServerHandler<TRequest, TResponse>(
-        TRequest request,
-        IServerStreamWriter<TResponse> responseStream,
-        ServerCallContext context,
-        ServerStreamingServerMethod<TRequest, TResponse> continuation
-    ) => Read(context, async () =>
-        {
-            await continuation(request, responseStream, context);
-            return true;
-        });
-
-    /// <summary>Treats the request as valid from the start, because the method reads the stream itself and reports malformed messages.</summary>
-    public override Task<TResponse> ClientStreamingServerHandler<TRequest, TResponse>(
-        IAsyncStreamReader<TRequest> requestStream,
-        ServerCallContext context,
-        ClientStreamingServerMethod<TRequest, TResponse> continuation
-    ) => Read(context, () => continuation(requestStream, context));
-
-    private async Task<T> Read<T>(ServerCallContext context, Func<Task<T>> method)
+    private async Task Read(ServerCallContext context, Func<Task> method)
     {
         context.GetHttpContext().Items[_wasRead] = true;
         try
         {
-            return await method();
+            await method();
         }
         catch (Exception e)
             when (e is not RpcException and not OperationCanceledException
