@@ -17,61 +17,37 @@ internal static class SiloTls
     public static ISiloBuilder UseTls(this ISiloBuilder silo, ServerCertificates certificates) =>
         silo.Configure<SiloConnectionOptions>(options =>
         {
-            options.ConfigureSiloInboundConnection(connection => connection.Accept(certificates));
-            options.ConfigureGatewayInboundConnection(connection => connection.Accept(certificates));
-            options.ConfigureSiloOutboundConnection(connection => connection.Open(certificates));
+            options.ConfigureSiloInboundConnection(connection => connection.Encrypt(certificates, isInbound: true));
+            options.ConfigureGatewayInboundConnection(connection => connection.Encrypt(certificates, isInbound: true));
+            options.ConfigureSiloOutboundConnection(connection => connection.Encrypt(certificates, isInbound: false));
         });
 
     public static IClientBuilder UseTls(this IClientBuilder client, ServerCertificates certificates) =>
         client.Configure<ClientConnectionOptions>(options =>
-            options.ConfigureConnection(connection => connection.Open(certificates))
+            options.ConfigureConnection(connection => connection.Encrypt(certificates, isInbound: false))
         );
 
-    private static void Accept(this IConnectionBuilder builder, ServerCertificates certificates)
+    private static void Encrypt(this IConnectionBuilder builder, ServerCertificates certificates, bool isInbound)
     {
-        var log = LogOf(builder);
+        var log = builder.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("DivCo.Cluster.Tls");
         builder.Use(next =>
             context =>
-                RunInTls(
-                    context,
-                    next,
-                    (stream, deadline) =>
-                        stream.AuthenticateAsServerAsync(
-                            certificates.ForInbound(reason =>
-                                log.LogWarning(
-                                    "Rejected a connection from {Peer}: {Reason}",
-                                    context.RemoteEndPoint,
-                                    reason
-                                )
-                            ),
-                            deadline
-                        ),
-                    log
-                )
-        );
-    }
+            {
+                return RunInTls(context, next, ShakeHands, log);
 
-    private static void Open(this IConnectionBuilder builder, ServerCertificates certificates)
-    {
-        var log = LogOf(builder);
-        builder.Use(next =>
-            context =>
-                RunInTls(
-                    context,
-                    next,
-                    (stream, deadline) =>
-                        stream.AuthenticateAsClientAsync(
-                            certificates.ForOutbound(reason =>
-                                log.LogWarning(
-                                    "Rejected the certificate of the silo at {Peer}: {Reason}",
-                                    context.RemoteEndPoint,
-                                    reason
-                                )
-                            ),
-                            deadline
-                        ),
-                    log
-                )
+                Task ShakeHands(SslStream stream, CancellationToken deadline) =>
+                    isInbound
+                        ? stream.AuthenticateAsServerAsync(certificates.ForInbound(LogRefusal), deadline)
+                        : stream.AuthenticateAsClientAsync(certificates.ForOutbound(LogRefusal), deadline);
+
+                void LogRefusal(string reason) =>
+                    log.LogWarning(
+                        "Rejected {What} {Peer}: {Reason}",
+                        isInbound ? "a connection from" : "the certificate of the silo at",
+                        context.RemoteEndPoint,
+                        reason
+                    );
+            }
         );
     }
 
@@ -120,9 +96,6 @@ internal static class SiloTls
             context.Transport = outside;
         }
     }
-
-    private static ILogger LogOf(IConnectionBuilder builder) =>
-        builder.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("DivCo.Cluster.Tls");
 
     private sealed record Duplex(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }
