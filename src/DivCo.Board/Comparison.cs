@@ -2,7 +2,6 @@ using System.Text.Json;
 using DivCo.Board.Pages;
 using DivCo.Protocol;
 using Google.Protobuf;
-using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Board;
 
@@ -19,21 +18,6 @@ internal static class Comparison
     {
         var chosen = await Find(cluster, trials);
         return await Html.Page<ComparePage>(call, new { Trials = chosen, Settings = Differences(chosen) });
-    }
-
-    /// <summary>Returns the trials as CSV. All settings that differ count as parameters, even if no sweep searched them.</summary>
-    public static async Task<IResult> Csv(Api cluster, string trials)
-    {
-        var chosen = await Find(cluster, trials);
-        foreach (var (name, values) in Differences(chosen, isExact: true))
-        {
-            foreach (var (one, value) in chosen.Zip(values))
-            {
-                one.Trial.Parameters[name] = Value.ForString(value);
-            }
-        }
-
-        return SweepEndpoints.SendCsv(chosen.Select(one => one.Trial), "compared-trials.csv");
     }
 
     public static async Task<IResult> History(HttpContext call, Api cluster, string trials)
@@ -62,14 +46,11 @@ internal static class Comparison
         );
 
     /// <summary>Returns the settings that differ between the trials. Each setting has a list with its value in every trial.</summary>
-    /// <param name="isExact">True for files: numbers have full precision, and missing values are empty. False for the page.</param>
     internal static IReadOnlyList<(string Name, IReadOnlyList<string> Values)> Differences(
-        IReadOnlyList<ComparedTrial> trials,
-        bool isExact = false
+        IReadOnlyList<ComparedTrial> trials
     )
     {
-        var settings = trials.Select(trial => Settings(trial, isExact)).ToList();
-        var missing = isExact ? "" : "–";
+        var settings = trials.Select(Settings).ToList();
         return
         [
             .. settings
@@ -77,14 +58,14 @@ internal static class Comparison
                 .Distinct()
                 .Order(StringComparer.Ordinal)
                 .Select(name =>
-                    (name, (IReadOnlyList<string>)[.. settings.Select(one => one.GetValueOrDefault(name, missing))])
+                    (name, (IReadOnlyList<string>)[.. settings.Select(one => one.GetValueOrDefault(name, "–"))])
                 )
                 .Where(row => row.Item2.Distinct().Count() > 1),
         ];
     }
 
     /// <summary>Returns all settings of a trial by field path, such as <c>optimizer.lr</c>: its own parameters, and those of the whole sweep.</summary>
-    private static Dictionary<string, string> Settings(ComparedTrial trial, bool isExact)
+    private static Dictionary<string, string> Settings(ComparedTrial trial)
     {
         Dictionary<string, string> settings = [];
         using var spec = JsonDocument.Parse(
@@ -95,7 +76,7 @@ internal static class Comparison
         Collect("", spec.RootElement);
         foreach (var (path, value) in trial.Trial.Parameters)
         {
-            settings[path] = isExact ? DisplayText.Exact(value) : DisplayText.Setting(value);
+            settings[path] = DisplayText.Setting(value);
         }
 
         return settings;
@@ -104,7 +85,7 @@ internal static class Comparison
         {
             if (element.ValueKind != JsonValueKind.Object)
             {
-                var isRounded = element.ValueKind == JsonValueKind.Number && !isExact;
+                var isRounded = element.ValueKind == JsonValueKind.Number;
                 settings[path] = isRounded ? DisplayText.Number(element.GetDouble()) : element.ToString();
                 return;
             }

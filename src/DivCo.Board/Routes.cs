@@ -53,7 +53,6 @@ public static class Routes
         );
         board.MapGet("compare", Comparison.Page);
         board.MapGet("compare/history", Comparison.History);
-        board.MapGet("compare/trials.csv", Comparison.Csv);
 
         var sweep = board.MapGroup("sweeps/{id}");
         sweep.MapGet("", SweepEndpoints.Page);

@@ -116,11 +116,9 @@ internal static class SweepEndpoints
     {
         var sweep = await cluster.GetSweep(id);
         var (trials, _) = await cluster.GetChangedTrials(sweep, after: 0);
-        return SendCsv(trials.OrderBy(DisplayText.Index), $"{id}-trials.csv");
+        var csv = TrialsCsv.Write([.. trials.OrderBy(DisplayText.Index)]);
+        return Results.File(Encoding.UTF8.GetBytes(csv), "text/csv; charset=utf-8", $"{id}-trials.csv");
     }
-
-    public static IResult SendCsv(IEnumerable<Trial> trials, string name) =>
-        Results.File(Encoding.UTF8.GetBytes(TrialsCsv.Write([.. trials])), "text/csv; charset=utf-8", name);
 
     /// <summary>Returns learning curves: the sweep's metric at each step, for some trials.</summary>
     /// <param name="trials">Indices of the trials, separated by commas.</param>

@@ -10,16 +10,6 @@ public sealed class TrialCsvTests(Chromium browser) : BoardInBrowser(browser)
             await Download("sweeps/fashion-tau/trials.csv")
         );
 
-    [Fact]
-    public async Task Compared_trials_are_saved_in_the_same_form()
-    {
-        var trials = Cluster.Find("fashion-tau").Status.Trials;
-        Assert.Equal(
-            TrialsCsv.Write([trials[4], trials[7]]),
-            await Download("compare/trials.csv?trials=fashion-tau/4,fashion-tau/7")
-        );
-    }
-
     private async Task<string> Download(string path)
     {
         using var client = new HttpClient();

@@ -46,7 +46,7 @@ internal static class DisplayText
             _ => "–",
         };
 
-    /// <summary>Formats a setting in full precision, for forms and CSV files.</summary>
+    /// <summary>Formats a setting in full precision, for forms.</summary>
     public static string Exact(Value? value) =>
         value?.KindCase is null or Value.KindOneofCase.None ? ""
         : value.HasStringValue ? value.StringValue
