@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Board.Pages;
 using Microsoft.AspNetCore.Components;
 using Microsoft.AspNetCore.Components.Web;
 
@@ -30,32 +31,22 @@ internal static class Html
             builder.CloseComponent();
         };
         var folder = call.GetEndpoint()?.Metadata.GetMetadata<ShownFolder>()?.Path ?? "";
-        var withSession = Within("HasSession", Login.HasSession(call), Within("Folder", folder, content));
-        var cascade = ParameterView.FromDictionary(Cascade("Root", Root(call.Request.Path), withSession));
+        var cascade = ParameterView.FromDictionary(
+            new Dictionary<string, object?>
+            {
+                [nameof(CascadingValue<>.Value)] = new PageContext(
+                    Root(call.Request.Path),
+                    Login.HasSession(call),
+                    folder
+                ),
+                [nameof(CascadingValue<>.IsFixed)] = true,
+                [nameof(CascadingValue<>.ChildContent)] = content,
+            }
+        );
         return await renderer.Dispatcher.InvokeAsync(async () =>
-            (await renderer.RenderComponentAsync<CascadingValue<string>>(cascade)).ToHtmlString()
+            (await renderer.RenderComponentAsync<CascadingValue<PageContext>>(cascade)).ToHtmlString()
         );
     }
-
-    /// <summary>Wraps content so that all components in it get a value (a cascading parameter of Blazor).</summary>
-    private static RenderFragment Within<T>(string name, T value, RenderFragment content)
-        where T : notnull =>
-        builder =>
-        {
-            builder.OpenComponent<CascadingValue<T>>(0);
-            builder.AddMultipleAttributes(1, Cascade(name, value, content)!);
-            builder.CloseComponent();
-        };
-
-    /// <summary>Returns the parameters of Blazor's component <c>CascadingValue</c>.</summary>
-    private static Dictionary<string, object?> Cascade(string name, object value, RenderFragment content) =>
-        new()
-        {
-            [nameof(CascadingValue<>.Name)] = name,
-            [nameof(CascadingValue<>.Value)] = value,
-            [nameof(CascadingValue<>.IsFixed)] = true,
-            [nameof(CascadingValue<>.ChildContent)] = content,
-        };
 
     /// <summary>Returns the relative path from a page to the board's root, such as ../ for /sweeps/x.</summary>
     private static string Root(PathString path)

@@ -135,9 +135,6 @@ internal static class DisplayText
     public static bool HasProblem(Trial trial) =>
         trial.State == Protocol.V1.State.Failed || trial.Collapse is not null || trial.HasProblem;
 
-    public static bool HasEnded(State state) =>
-        state is Protocol.V1.State.Stopped or Protocol.V1.State.Succeeded or Protocol.V1.State.Failed;
-
     public static int Index(Trial trial) => TrialId.Parse(trial.Id).Index;
 
     public static string Address(Sweep sweep) => $"sweeps/{sweep.Id}";
