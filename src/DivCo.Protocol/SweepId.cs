@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 
 namespace DivCo.Protocol;
@@ -12,9 +13,6 @@ public static partial class SweepId
     /// <summary>Maximum length of a name. It leaves room for a hyphen and 6 random characters in the id.</summary>
     public const int MaxNameLength = 56;
 
-    private const string Alphabet = "abcdefghijklmnopqrstuvwxyz0123456789";
-    private const int DrawnLength = 6;
-
     public static bool IsValid(string? id) => id is not null && Pattern().IsMatch(id);
 
     /// <summary>Converts a text into a valid name for a sweep. Null if no letters or digits are left.</summary>
@@ -25,18 +23,9 @@ public static partial class SweepId
         return name.Length == 0 ? null : name[..Math.Min(name.Length, MaxNameLength)];
     }
 
-    /// <summary>Creates an id: the name, a hyphen and 6 characters from <paramref name="randomness"/> (64 uniform bits).</summary>
-    public static string Create(string name, ulong randomness)
-    {
-        Span<char> drawn = stackalloc char[DrawnLength];
-        foreach (ref var character in drawn)
-        {
-            (randomness, var digit) = Math.DivRem(randomness, (ulong)Alphabet.Length);
-            character = Alphabet[(int)digit];
-        }
-
-        return $"{name}-{drawn}";
-    }
+    /// <summary>Creates an id: the name, a hyphen and 6 random characters.</summary>
+    public static string Create(string name) =>
+        $"{name}-{RandomNumberGenerator.GetString("abcdefghijklmnopqrstuvwxyz0123456789", 6)}";
 
     [GeneratedRegex(@"\A[a-z0-9-]{1,63}\z")]
     private static partial Regex Pattern();

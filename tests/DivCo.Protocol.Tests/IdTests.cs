@@ -1,5 +1,3 @@
-using CsCheck;
-
 namespace DivCo.Protocol.Tests;
 
 public sealed class IdTests
@@ -18,17 +16,12 @@ public sealed class IdTests
     {
         Assert.True(SweepId.IsValid(new string('a', 63)));
         Assert.False(SweepId.IsValid(new string('a', 64)));
-        Assert.True(SweepId.IsValid(SweepId.Create(new string('a', SweepId.MaxNameLength), ulong.MaxValue)));
+        Assert.True(SweepId.IsValid(SweepId.Create(new string('a', SweepId.MaxNameLength))));
     }
 
     [Fact]
     public void Drawn_ids_are_the_name_and_six_characters() =>
-        Gen.ULong.Sample(randomness =>
-            SweepId.Create("demo", randomness) is var id
-            && SweepId.IsValid(id)
-            && id.Length == 11
-            && id.StartsWith("demo-")
-        );
+        Assert.Matches(@"\Ademo-[a-z0-9]{6}\z", SweepId.Create("demo"));
 
     [Theory]
     [InlineData("demo/0", "demo", 0)]

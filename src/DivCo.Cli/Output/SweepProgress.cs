@@ -62,7 +62,7 @@ internal static class SweepEvents
     {
         if (before?.Status?.State != after.Status.State || before.Status.Reason != after.Status.Reason)
         {
-            yield return $"{after.Id} {Display.Format(after.Status.State)}{FormatReason(after.Status.Reason)}";
+            yield return Display.FormatState(after.Id, after.Status.State, after.Status.Reason);
         }
 
         var known = before?.Status?.Trials.ToDictionary(trial => trial.Id) ?? [];
@@ -73,7 +73,7 @@ internal static class SweepEvents
             {
                 var drawn =
                     previous is null && trial.Parameters.Count > 0 ? $" [{Display.FormatParameters(trial)}]" : "";
-                yield return $"{trial.Id} {Display.Format(trial.State)}{drawn}{FormatReason(trial.Reason)}";
+                yield return $"{trial.Id} {Display.Format(trial.State)}{drawn}{(trial.Reason.Length == 0 ? "" : $": {trial.Reason}")}";
             }
 
             if (trial.Remark.Length > 0 && trial.Remark != previous?.Remark)
@@ -121,6 +121,4 @@ internal static class SweepEvents
 
     private static double? Diversity(Checkpoint checkpoint) =>
         checkpoint.Metrics.TryGetValue(MetricNames.Diversity, out var value) ? value : null;
-
-    private static string FormatReason(string reason) => reason.Length == 0 ? "" : $": {reason}";
 }

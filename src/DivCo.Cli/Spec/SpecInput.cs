@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Security.Cryptography;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
@@ -12,10 +11,7 @@ namespace DivCo.Cli.Spec;
 internal static class SpecInput
 {
     /// <summary>Returns the spec as written, without defaults. If the file has errors, prints them with line and column and returns null.</summary>
-    public static SweepSpec? Read(ParseResult arguments, Terminal terminal)
-    {
-        return Read(Load(arguments), terminal);
-    }
+    public static SweepSpec? Read(ParseResult arguments, Terminal terminal) => Read(Load(arguments), terminal);
 
     /// <summary>Returns the spec of a sweep file. If the file has errors, prints them and returns null.</summary>
     public static SweepSpec? Read(SweepFile file, Terminal terminal)
@@ -38,8 +34,7 @@ internal static class SpecInput
     /// create a second sweep.
     /// </summary>
     public static string Id(ParseResult arguments, SweepSpec spec) =>
-        arguments.GetValue(Arguments.Id)
-        ?? SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
+        arguments.GetValue(Arguments.Id) ?? SweepId.Create(spec.Name);
 
     /// <summary>Returns true if the user chose a server on another machine.</summary>
     public static bool NamesOtherMachine(ParseResult arguments) =>

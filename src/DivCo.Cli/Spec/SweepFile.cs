@@ -27,27 +27,17 @@ internal sealed record SweepFile(
     {
         try
         {
-            return ReadText(path) is { } text
-                ? Parse(path, text)
-                : Unreadable(path, $"is larger than {YamlReader.MaxBytes} bytes");
+            using var stream = new FileStream(path, FileMode.Open, FileAccess.Read);
+            var bytes = new byte[YamlReader.MaxBytes + 1];
+            var length = stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+
+            return length > YamlReader.MaxBytes
+                ? Unreadable(path, $"is larger than {YamlReader.MaxBytes} bytes")
+                : Parse(path, Decode(bytes.AsSpan(0, length)));
         }
         catch (DecoderFallbackException)
         {
             return Unreadable(path, "is not UTF-8");
-        }
-    }
-
-    /// <summary>Returns the text of a file. Null if the file is too large.</summary>
-    /// <exception cref="CommandException">The file doesn't exist or can't be read.</exception>
-    /// <exception cref="DecoderFallbackException">The file isn't text.</exception>
-    public static string? ReadText(string path)
-    {
-        try
-        {
-            using var stream = new FileStream(path, FileMode.Open, FileAccess.Read);
-            var bytes = new byte[YamlReader.MaxBytes + 1];
-            var length = stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
-            return length > YamlReader.MaxBytes ? null : Decode(bytes.AsSpan(0, length));
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -175,11 +165,10 @@ internal sealed record SweepFile(
             reader.AddUnknownKey(key, "", keys);
         }
 
-        YamlTree? Find(string key) => root.Entries.FirstOrDefault(entry => entry.Key.Text == key).Value;
         Exactly("apiVersion", ApiVersion);
         Exactly("kind", Kind);
-        ReadName(Find("metadata"), root.Place, spec, reader);
-        if (Find("spec") is { } body)
+        ReadName(root.Find("metadata"), root.Place, spec, reader);
+        if (root.Find("spec") is { } body)
         {
             reader.Places[""] = body.Place;
             reader.Read(spec, body, "", "name", "tags", "note");
@@ -195,7 +184,7 @@ internal sealed record SweepFile(
 
         void Exactly(string key, string only)
         {
-            var value = Find(key);
+            var value = root.Find(key);
             if (value is not YamlTree.Scalar scalar || scalar.Text != only)
             {
                 reader.AddError(
@@ -249,7 +238,7 @@ internal sealed record SweepFile(
             }
         }
 
-        var name = mapping.Entries.FirstOrDefault(entry => entry.Key.Text == "name").Value;
+        var name = mapping.Find("name");
         if (
             name is not null
             && YamlValue.Convert(SweepSpec.Descriptor.FindFieldByName("name"), name, out var needs) is string text

@@ -138,16 +138,7 @@ internal abstract record YamlTree(Place Place)
     public sealed record Mapping(Place Place, IReadOnlyList<(Scalar Key, YamlTree Value)> Entries) : YamlTree(Place)
     {
         public YamlTree? Find(string key) => Entries.FirstOrDefault(entry => entry.Key.Text == key).Value;
-
-        /// <summary>
-        /// Returns a key's value as a number, even if the file has the number in quotes. Null if the value is missing or isn't a number.
-        /// </summary>
-        public double? Number(string key) =>
-            double.TryParse(Find(key)?.AsText(), out var number) && double.IsFinite(number) ? number : null;
     }
-
-    /// <summary>Returns the text of a scalar. Empty for lists and mappings.</summary>
-    public string AsText() => this is Scalar scalar ? scalar.Text : "";
 
     public string Description =>
         this switch

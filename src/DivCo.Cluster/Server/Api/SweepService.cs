@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
@@ -34,10 +33,7 @@ internal sealed class SweepService(
             ]);
         }
 
-        var id =
-            request.Id != ""
-                ? request.Id
-                : SweepId.Create(spec.Name, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
+        var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
         var source = await _sources.SetOrigin(id, spec);
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
