@@ -1,4 +1,3 @@
-using System.Net;
 using System.Runtime.InteropServices;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
@@ -371,45 +370,5 @@ internal static class Server
             _ = certificates is null ? client.UseKey(key) : client.UseTls(certificates);
         });
         builder.Services.AddHealth().AddCheck<GatewayHealth>("cluster", tags: [ServerEndpoints.Ready]);
-    }
-
-    /// <summary>Adds authentication and rate limits to the API.</summary>
-    private static void AddAccess(this IServiceCollection services, ServerOptions options)
-    {
-        services.AddSingleton<AccessLog>().AddSingleton<RateLimits>();
-        services.AddSingleton(provider =>
-            ActivatorUtilities.CreateInstance<AccessGate>(
-                provider,
-                [
-                    !IPAddress.IsLoopback(options.ApiListen),
-                    .. (object[])(
-                        options.Tokens is { } tokens
-                            ? [ActivatorUtilities.CreateInstance<CurrentTokens>(provider, tokens)]
-                            : []
-                    ),
-                ]
-            )
-        );
-    }
-
-    private static void AddApi(this WebApplicationBuilder builder, ServerOptions options)
-    {
-        builder.Services.AddAccess(options);
-        builder.Services.AddSingleton(new UploadFolder(options.Results, TimeProvider.System));
-        builder.Services.AddHostedService<UploadCleanup>();
-        builder
-            .Services.AddGrpc()
-            .AddServiceOptions<SweepService>(Guard)
-            .AddServiceOptions<CheckpointService>(Guard)
-            .AddServiceOptions<ClusterService>(Guard)
-            .AddServiceOptions<TransferService>(Guard);
-        builder.Services.AddGrpcReflection();
-
-        static void Guard<T>(Grpc.AspNetCore.Server.GrpcServiceOptions<T> service)
-            where T : class
-        {
-            service.Interceptors.Add<AccessLog>();
-            service.Interceptors.Add<TransientFailures>();
-        }
     }
 }

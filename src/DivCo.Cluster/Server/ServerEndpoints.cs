@@ -1,3 +1,4 @@
+using System.Net;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
@@ -66,6 +67,35 @@ internal static class ServerEndpoints
             // At the admin port, Kestrel expects HTTP/2 requests to have the scheme https, but clients send http. Accept both schemes.
             kestrel.AllowAlternateSchemes = true;
         });
+    }
+
+    /// <summary>Adds the services of the API, with authentication and rate limits.</summary>
+    public static void AddApi(this WebApplicationBuilder builder, ServerOptions options)
+    {
+        if (options.Tokens is { } tokens)
+        {
+            builder.Services.AddSingleton(tokens).AddSingleton<CurrentTokens>();
+        }
+
+        var isOpen = !IPAddress.IsLoopback(options.ApiListen);
+        builder.Services.AddSingleton<AccessLog>().AddSingleton<RateLimits>();
+        builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<AccessGate>(services, isOpen));
+        builder.Services.AddSingleton(new UploadFolder(options.Results, TimeProvider.System));
+        builder.Services.AddHostedService<UploadCleanup>();
+        builder
+            .Services.AddGrpc()
+            .AddServiceOptions<SweepService>(Guard)
+            .AddServiceOptions<CheckpointService>(Guard)
+            .AddServiceOptions<ClusterService>(Guard)
+            .AddServiceOptions<TransferService>(Guard);
+        builder.Services.AddGrpcReflection();
+
+        static void Guard<T>(Grpc.AspNetCore.Server.GrpcServiceOptions<T> service)
+            where T : class
+        {
+            service.Interceptors.Add<AccessLog>();
+            service.Interceptors.Add<TransientFailures>();
+        }
     }
 
     public static void MapEndpoints(this WebApplication app, ServerOptions options, ServerCertificates? certificates)
