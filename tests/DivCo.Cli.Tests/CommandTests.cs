@@ -61,7 +61,6 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.DoesNotContain("-0.00", call.Out, StringComparison.Ordinal);
     }
 
-
     [Theory]
     [InlineData("get", "demo")]
     [InlineData("get", "demo/0")]
