@@ -26,7 +26,9 @@ public sealed class FolderGuessTests : IDisposable
             _tree.Add(file, 1, width, 8);
         }
 
-        Assert.Equal(new FolderGuess(kind, Subfolders: false, images, heldBack), FolderGuess.Create(_tree.Root));
+        var guess = FolderGuess.Create(_tree.Root);
+        Assert.Equal((kind, false, images, heldBack), (guess.Kind, guess.Subfolders, guess.Images, guess.HeldBack));
+        Assert.Equal(width == 16, guess.AreHalves);
     }
 
     [Fact]
