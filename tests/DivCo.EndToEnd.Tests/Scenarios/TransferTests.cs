@@ -82,6 +82,13 @@ public sealed class TransferTests
         GreyPng.Write(Path.Combine(laptop.Folder, "photos", "train", "0.png"), shade: 255, width: 64);
         Assert.Mentions((await laptop.Run(1, "extend", "mine", "sweep.yaml")).Errors, "dataset.path", "SHA-256");
 
+        // The server doesn't hand out an upload that was damaged on its disk.
+        var stored = Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.pack")[0];
+        var intact = File.ReadAllBytes(stored);
+        File.WriteAllBytes(stored, [.. intact.Select((value, place) => place == 100 ? (byte)~value : value)]);
+        Assert.Mentions((await laptop.Run(1, "download", "mine")).Errors, Path.GetFileName(stored), "mine/N");
+        File.WriteAllBytes(stored, intact);
+
         // The download needs neither the cluster nor the photos.
         await laptop.Run("download", "mine");
         Assert.Equal(

@@ -86,9 +86,20 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
             {
                 foreach (var file in files)
                 {
+                    var path = Path.GetRelativePath(options.Results, file.Name);
+                    if (
+                        Path.GetDirectoryName(path) == UploadFolder.Name
+                        && !await Task.Run(() => IsIntact(file), cancel)
+                    )
+                    {
+                        throw Refused(
+                            $"{path} in the cluster's results is damaged; have an operator delete it, and submit the sweep file again to send it anew. 'divco download {id}/N' still fetches a trial's checkpoint"
+                        );
+                    }
+
                     var header = new FileChunk
                     {
-                        File = Path.GetRelativePath(options.Results, file.Name),
+                        File = path,
                         Sha256 = await Task.Run(() => FileTransfer.Hash(file), cancel),
                         Size = (ulong)file.Position, // a log may have grown since
                     };
@@ -120,6 +131,21 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
         }
 
         return files;
+    }
+
+    /// <summary>Returns true if an uploaded file still has the hash in its name.</summary>
+    private static bool IsIntact(FileStream upload)
+    {
+        try
+        {
+            var isPack = Path.GetExtension(upload.Name) == UploadedImages.PackEnding;
+            var hash = isPack ? UploadedImages.VerifyPack(upload) : FileTransfer.Hash(upload);
+            return hash == Path.GetFileNameWithoutExtension(upload.Name);
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
     }
 
     private static RpcException Refused(string reason) => new(new Status(StatusCode.FailedPrecondition, reason));

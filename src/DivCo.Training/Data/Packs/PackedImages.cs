@@ -118,7 +118,7 @@ internal sealed class PackedImages(
         var sample = source is not null
             ? _fromSource.Value(number)
             : throw new DatasetException(
-                $"dataset.path: {pack!.Path} is damaged: sample {number} is missing or doesn't match its checksum; restore the file from a copy."
+                $"dataset.path: {pack!.Path} is damaged: sample {number} is missing or doesn't match its checksum; restore the file from a copy. If divco submit sent it, delete it, submit the sweep file again, and resume the sweep."
             );
         sample.CopyTo(levels);
         if (pack is not null)
