@@ -132,6 +132,7 @@ public sealed class ChartTests
     [InlineData("gpu=4", "gpu")]
     [InlineData("worker.gpu=4", "gpu")]
     [InlineData("worker.gpus=-1", "gpus")]
+    [InlineData("env[0].name=A,env[0].value=500", "value")]
     [InlineData("elastic.enabled=true", "monitoring.enabled")]
     [InlineData("elastic.queue=divco", "elastic.enabled")]
     public async Task Values_that_would_have_no_effect_are_refused(string value, string named)
