@@ -45,7 +45,11 @@ internal sealed class DecisionFile(string folder, ILogger log)
         }
         catch (InvalidDataException e)
         {
-            log.LogWarning("{File} isn't used, because {Problem}; trials keep their checkpoints", _path, e.Message);
+            log.LogWarning(
+                "{File} isn't used, because {Problem}; trials keep their checkpoints. If the sweep isn't listed, submit its file again with the same --id",
+                _path,
+                e.Message
+            );
             _isDamaged = true;
             return null;
         }
@@ -109,7 +113,9 @@ internal sealed class DecisionFile(string folder, ILogger log)
         {
             if (batch is null || batch.Turn - batches.LastOrDefault()?.Turn is not (null or 0 or 1))
             {
-                throw new InvalidDataException($"line {batches.Count + 1} is damaged, or a line before it is missing");
+                throw new InvalidDataException(
+                    $"line {batches.Count + 1} is damaged or from another release, or a line before it is missing"
+                );
             }
 
             batches.Add(batch);
