@@ -5,7 +5,7 @@ namespace DivCo.Architecture.Tests;
 /// <summary>Files, folders, types and projects named in the Markdown pages. All of them must exist.</summary>
 public sealed partial class ReadmeTests
 {
-    private static readonly string[] SourceEndings = [".cs", ".proto", ".csproj", ".sln", ".props", ".targets"];
+    private static readonly string[] SourceEndings = [".cs", ".py", ".proto", ".csproj", ".sln", ".props", ".targets"];
 
     public static TheoryData<string> Pages => [.. Repository.Files().Where(path => Path.GetExtension(path) == ".md")];
 

@@ -22,7 +22,7 @@ public sealed class HintTests : IDisposable
     [InlineData("trial: {lambda_ssim: 1}", null)]
     [InlineData("trial: {dataset: {name: cifar-100}}", null)]
     [InlineData("trial: {dataset: {name: cifar10}}", "cifar-10?")]
-    [InlineData("parameters: {lambda_gp: {values: [1]}}", null)]
+    [InlineData("parameters: {lambda_gp: {values: [1]}}", "gradient_penalty?")]
     [InlineData("limits: {min_trials: 1}", null)]
     [InlineData("metric: {name: loss_vgg}", null)]
     [InlineData("metric: {name: frechet_distanse}", "frechet_distance?")]

@@ -108,7 +108,7 @@ public sealed record ModelConfig
 
     [Setting(
         "model.reverse_generator",
-        "File of your own generator from B to A.",
+        "File of your own generator from B to A: absolute, or relative to the sweep file.",
         DefaultText = "model.generator, with weights of its own",
         When = nameof(FieldConditions.OwnDomainNetworks)
     )]
@@ -116,7 +116,7 @@ public sealed record ModelConfig
 
     [Setting(
         "model.reverse_discriminator",
-        "File of your own discriminator for images of A.",
+        "File of your own discriminator for images of A: absolute, or relative to the sweep file.",
         DefaultText = "model.discriminator, with weights of its own",
         When = nameof(FieldConditions.OwnDomainNetworks)
     )]

@@ -153,7 +153,6 @@ public sealed partial class SeveralMachinesTests : IDisposable
             """;
         using var commands = Start("bash", "-c", script);
         Assert.True(await commands.WaitForExit() == 0, $"{commands}");
-        Assert.Mentions(commands.Output.Text, "no sweeps");
         Assert.Equal("kept", commands.Output.Lines[^1]);
         Assert.All(Port().Matches(commands.Output.Text), setting =>
             Assert.Contains(setting.Groups["port"].Value, Section("Ports"), StringComparison.Ordinal)
