@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
@@ -69,7 +70,7 @@ public static class TrainingLoop
             steps.Run(run.StopRequested, CancellationToken.None);
         }
 
-        DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config.Optimizer);
+        DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config);
         Task<WrittenCheckpoint?> saved;
         using (var recorder = new CheckpointRecorder(run))
         {
@@ -141,7 +142,7 @@ public static class TrainingLoop
             if (isCheckpoint || isReport)
             {
                 // Check the losses before writing a checkpoint: a checkpoint with NaN would replace a good one.
-                DivergedException.ThrowIfAny(state.Step, state.Losses, config.Optimizer);
+                DivergedException.ThrowIfAny(state.Step, state.Losses, config);
             }
 
             if (isCheckpoint)
@@ -256,19 +257,26 @@ public static class TrainingLoop
 public sealed class DivergedException(string message) : Exception(message)
 {
     /// <summary>Throws if a loss of a step isn't finite. Losses are the same on every rank, so all ranks throw at the same step.</summary>
-    /// <exception cref="DivergedException">A loss isn't finite. The message names the loss, the step and what to change.</exception>
-    internal static void ThrowIfAny(int step, IReadOnlyDictionary<string, double> losses, OptimizerConfig optimizer)
+    /// <exception cref="DivergedException">A loss isn't finite. The message names all such losses, the step and what to change.</exception>
+    internal static void ThrowIfAny(int step, IReadOnlyDictionary<string, double> losses, TrainingConfig config)
     {
-        foreach (var (name, value) in losses)
+        var names = losses.Keys.Where(name => !double.IsFinite(losses[name])).ToList();
+        if (names.Count == 0)
         {
-            if (!double.IsFinite(value))
-            {
-                throw new DivergedException(
-                    FormattableString.Invariant(
-                        $"{name} became {(double.IsNaN(value) ? "NaN" : "infinite")} at step {step}: the training has diverged; lower optimizer.lr (now {optimizer.LearningRate}) or the weights of the losses"
-                    )
-                );
-            }
+            return;
         }
+
+        var others = names.Count > 1 ? $" (not finite either: {string.Join(", ", names.Skip(1))})" : "";
+        var own = config
+            .Losses.Where(loss =>
+                names.Contains(MetricNames.LossPrefix + loss.Name)
+                || names.Contains($"{MetricNames.LossPrefix}{loss.Name}_d")
+            )
+            .Select(loss => $"check the roots, logarithms and divisions in {loss.Field}, or ");
+        throw new DivergedException(
+            FormattableString.Invariant(
+                $"{names[0]} became {(double.IsNaN(losses[names[0]]) ? "NaN" : "infinite")} at step {step}{others}: the training has diverged; {string.Concat(own)}lower optimizer.lr (now {config.Optimizer.LearningRate}) or the weights of the losses"
+            )
+        );
     }
 }

@@ -134,6 +134,12 @@ class ExampleInputs(InFolder):
         torch.testing.assert_close(generator.state_dict(), before, rtol=0, atol=0)
         self.assertTrue(torch.equal(state, torch.get_rng_state()) and not generator.training)
 
+    def test_the_order_of_a_pair_follows_the_names_of_the_arguments(self):
+        orders = {"condition, image": True, "input, target": True, "x, cond": False, "fake, source": False, "x, y": None, "img_A, img_B": None}
+        for names, expected in orders.items():
+            module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
+            self.assertIs(_modules._takes_condition_first(module), expected, names)
+
     def test_features_are_activations_and_not_labels(self):
         call = _modules._Call((_modules._Input("", torch.ones(2, 3, 16, 16)), _modules._Input("", torch.ones(2, 3))))
         self.assertEqual(_modules._find_last_layer(Discriminator(), call), "last")
@@ -147,6 +153,14 @@ class Errors(InFolder):
     def test_a_setting_of_the_user_is_never_dropped(self):
         with self.assertRaisesRegex(ValueError, r"trial\.negatives"):
             divco.run(write_images("photos", "cats", "dogs"), objective="none", negatives=4)
+
+    def test_a_metric_that_mixes_rows(self):
+        class Spread(nn.Module):
+            def forward(self, generated):
+                return (generated - generated.mean(0)).abs().mean((1, 2, 3))
+
+        with self.assertRaisesRegex(ValueError, "metrics: spread"):
+            divco.run({"trial": {"dataset": {"name": "modes"}}}, metrics={"spread": Spread()})
 
     def test_missing_things(self):
         self.assertRaises(FileNotFoundError, divco.run, "photos")
@@ -183,10 +197,36 @@ class Tasks(InFolder):
 
     def test_pairs_with_an_own_metric_as_the_goal(self):
         generator, discriminator = translator(), nn.Sequential(nn.Conv2d(6, 1, 8, 8))
-        sweep = divco.run(
-            write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, metrics={"psnr": losses.PSNR()}, goal="psnr",
-            devices="cpu:1", **SMALL)
+        with contextlib.redirect_stderr(io.StringIO()) as lines:
+            sweep = divco.run(
+                write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, metrics={"psnr": losses.PSNR()}, goal="psnr",
+                devices="cpu:1", **SMALL)
+        self.assertIn("input images and images", lines.getvalue())
         self.assertEqual(sweep.best.value, sweep.best.metrics["psnr"])
+
+    def test_a_frozen_norm_the_condition_first_and_searched_weights(self):
+        class Judge(Network):
+            def forward(self, condition, image):
+                return self.layers[0](image) + 0 * condition.mean((1, 2, 3), keepdim=True)
+
+        generator = nn.Sequential(nn.Conv2d(3, 3, 1), nn.BatchNorm2d(3), nn.BatchNorm2d(3), nn.Tanh())
+        generator[1].eval().requires_grad_(False)
+        discriminator = Judge(nn.Conv2d(3, 1, 8, 8))
+        with contextlib.redirect_stderr(io.StringIO()) as lines:
+            sweep = divco.run(
+                write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, lambda_l1=0, optimizer={"weight_decay": 0},
+                losses={"range": (Brightness(), divco.log_uniform(1e-30, 1e-29)), "list": (Brightness(), [0])}, trials=1, devices="cpu:1", **SMALL)
+        trained = copy.deepcopy(generator)
+        sweep.best.load_into(trained, copy.deepcopy(discriminator))
+        torch.testing.assert_close(trained[1].state_dict(), generator[1].state_dict(), rtol=0, atol=0)
+        self.assertTrue(trained[2].running_mean.any())
+
+        # The generator learns only if the discriminator gets its images as `image`.
+        self.assertGreater((trained[0].weight - generator[0].weight).abs().max(), 1e-6)
+        self.assertNotIn("forward", vars(discriminator))
+        self.assertTrue(0 < sweep.trials()["params.losses.range.weight"].iloc[0] < 1e-28)
+        [chosen] = [line for line in lines.getvalue().splitlines() if "optimizer.average=" in line]
+        self.assertTrue('task="paired"' in chosen and "shards" not in chosen and "steps" not in chosen, chosen)
 
     def test_two_domains_from_a_file_in_another_folder(self):
         write_images("project/domains", "trainA", "trainB")

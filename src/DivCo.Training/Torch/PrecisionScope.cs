@@ -18,6 +18,9 @@ internal sealed unsafe class PrecisionScope : IDisposable
     [ThreadStatic]
     private static bool _isHeld;
 
+    [ThreadStatic]
+    private static DeviceType? _autocastDevice;
+
     private static long _readsWhileHeld;
 
     /// <summary>
@@ -87,6 +90,25 @@ internal sealed unsafe class PrecisionScope : IDisposable
         }
     }
 
+    /// <summary>Launches kernels in the types of their inputs, even during a forward pass in bfloat16.</summary>
+    public static T WithoutAutocast<T>(Func<T> kernels)
+    {
+        if (_autocastDevice is not { } device)
+        {
+            return kernels();
+        }
+
+        SetAutocast(device, false);
+        try
+        {
+            return kernels();
+        }
+        finally
+        {
+            SetAutocast(device, true);
+        }
+    }
+
     /// <summary>Counts a read from a device if this thread has set a precision.</summary>
     internal static void CountRead()
     {
@@ -127,6 +149,7 @@ internal sealed unsafe class PrecisionScope : IDisposable
 
     private static void SetAutocast(DeviceType device, bool enabled)
     {
+        _autocastDevice = enabled ? device : null;
         (
             (delegate* unmanaged<sbyte, sbyte, void>)
                 LibTorch.Symbol("_ZN2at8autocast18set_autocast_dtypeEN3c1010DeviceTypeENS1_10ScalarTypeE")

@@ -1,4 +1,5 @@
 """Exports the modules that `divco.run` gets. It finds example inputs by calling each network with the forms that divco can give it."""
+import contextlib
 import hashlib
 import inspect
 import itertools
@@ -16,7 +17,7 @@ from torch import Tensor, nn
 from . import _parity
 from ._program import Json, write_remark
 from ._spec import Draft
-from .losses import save_loss
+from .losses import _prepare, save_loss
 from .networks import save_network
 
 _ROWS = 4
@@ -26,6 +27,8 @@ _NAMED_CLASSES = {"fashion-mnist": 10, "cifar-10": 10, "modes": 4}
 _LATENT_ATTRIBUTES = ("latent_dim", "z_dim", "dim_z", "nz")
 _LABEL_NAME = re.compile(r"label|class|cond|^(c|y)$")
 _LATENT_NAME = re.compile(r"latent|noise|^z$")
+# How strongly the name of an argument suggests the input image of a pair, or else the judged image. The first match counts.
+_PAIR_NAMES = {r"cond|source|src|label|seg|semantic|mask|sketch|edge|^c$": 2, r"target|tgt|output|fake|generated": -2, r"^inp": 1, r"image|img": -1}
 _WEIGHTED = (nn.Linear, nn.Conv2d, nn.ConvTranspose2d)
 
 
@@ -92,10 +95,15 @@ class Exporter:
                     examples |= {"generated_outputs": outputs, "real_outputs": outputs}
                     needs_features = data.compares_features and (isinstance(outputs, Tensor) or logits is not None)
                     layer = features or (_find_last_layer(module, call) if needs_features else None)
-                    save_network(module, call.tensors, file, features=layer, logits=logits)
+                    is_reversed = data.task == "paired" and len(call.inputs) == 2 and _choose_pair_order(_name(field), module)
+                    with _reversing_inputs(module) if is_reversed else contextlib.nullcontext():
+                        save_network(module, call.tensors[::-1] if is_reversed else call.tensors, file, features=layer, logits=logits)
                 else:
                     numbers = [one.tensor for call in self._calls.values() for one in call.inputs if one.role == "class numbers"]
-                    save_loss(module, file, **examples | ({"condition": numbers[0]} if numbers else {}) | self._given.get(_name(field), {}))
+                    given = examples | ({"condition": numbers[0]} if numbers else {}) | self._given.get(_name(field), {})
+                    if field.startswith("metrics."):
+                        _check_metric(_name(field), module, given)
+                    save_loss(module, file, **given)
                 files[field] = str(_keep(file, store))
         return files
 
@@ -175,12 +183,44 @@ def _list_generator_calls(module: nn.Module, data: _Data, is_latent_given: bool,
 
 def _list_discriminator_calls(module: nn.Module, data: _Data) -> Iterator[_Call]:
     images = [_Input("images", data.images()), _Input("images", data.images().flatten(1))]
-    if data.task != "unpaired":
+    if data.task == "paired":
+        yield from map(_Call, _arrange(images, data.conditions(), bool(_takes_condition_first(module)), is_joined=False))
+        yield from map(_Call, _arrange(data.conditions(), images, is_reversed=False, is_joined=True))       # as the trainer joins them
+    elif data.task == "class_conditional":
         names = _list_arguments(module)
-        is_reversed = data.task == "class_conditional" and bool(names and _LABEL_NAME.search(names[0]))
         for is_joined in (False, True):
-            yield from map(_Call, _arrange(images, data.conditions(), is_reversed, is_joined))
+            yield from map(_Call, _arrange(images, data.conditions(), bool(names and _LABEL_NAME.search(names[0])), is_joined))
     yield from (_Call((one,)) for one in images)
+
+
+def _takes_condition_first(module: nn.Module) -> bool | None:
+    """Returns True if a discriminator of pairs takes the input image before the judged one. None if the names of its arguments don't say."""
+    scores = [next((score for words, score in _PAIR_NAMES.items() if re.search(words, name.lower())), 0) for name in _list_arguments(module)[:2]]
+    return scores[0] > scores[1] if len(scores) == 2 and abs(scores[0] - scores[1]) >= 2 else None
+
+
+def _choose_pair_order(name: str, module: nn.Module) -> bool:
+    """Like `_takes_condition_first`, but tells the user if it has to assume the order."""
+    is_reversed = _takes_condition_first(module)
+    if is_reversed is None:
+        write_remark(
+            f"{name}: it gets the generated or real image first, and the input image second; for the other order, name its arguments (condition, image)")
+    return bool(is_reversed)
+
+
+@contextlib.contextmanager
+def _reversing_inputs(module: nn.Module) -> Iterator[None]:
+    """Makes the module take its two inputs in the other order. A wrapper would change the names of its weights."""
+    forward = module.forward
+    with _parity._restored(module):
+        module.forward = lambda images, condition: forward(condition, images)
+        yield
+
+
+def _check_metric(name: str, module: nn.Module, examples: dict[str, Any]) -> None:
+    metric, inputs = _prepare(module, examples)
+    if _parity.mixes_rows(metric, ((inputs,), {})):
+        raise ValueError(f"metrics: {name} mixes the rows of a batch, but a metric gets one row at a time; compute each row's number from that row alone")
 
 
 def _arrange(firsts: list[_Input], seconds: list[_Input], is_reversed: bool, is_joined: bool) -> Iterator[tuple[_Input, ...]]:

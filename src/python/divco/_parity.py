@@ -64,6 +64,35 @@ def try_out(module, arguments):
         return module(*positional, **keywords)
 
 
+def find_changed_buffers(module, arguments):
+    """Returns the names of the buffers that a call changes."""
+    with _borrowed(module), torch.no_grad():
+        before = {name: buffer.clone() for name, buffer in module.named_buffers()}
+        _call(module, _varied(arguments))
+        after = dict(module.named_buffers())
+        return [
+            name for name, old in before.items()
+            if name not in after or old.shape != after[name].shape or not torch.allclose(old, after[name].to(old.dtype), 0, 0, equal_nan=True)]
+
+
+def mixes_rows(module, arguments):
+    """Returns True if a module that returns one number for each row gives a row another number when it's alone."""
+    with _borrowed(module), torch.no_grad():
+        arguments = _varied(arguments)
+
+        def compute(rows):
+            return _call(module, _copied(tree_map_only(torch.Tensor, lambda tensor: tensor[rows], arguments)))[0].flatten()
+
+        together = compute(slice(None))
+        if _find_mismatch({"values": together}, {"values": compute(slice(None))}):
+            return False                                # it draws noise, so a difference would prove nothing
+        try:
+            alone = torch.cat([compute(slice(row, row + 1)) for row in range(len(together))])
+        except (RuntimeError, ValueError, IndexError):  # it needs several rows
+            return True
+        return bool(_find_mismatch({"values": together}, {"values": alone}))
+
+
 def explain_failure(network, arguments):
     """Returns messages for a network that torch.export refused, if it uses .data. PyTorch's own message speaks only of fake tensors."""
     names, lines = {layer: name for name, layer in network.named_modules()}, {}
@@ -84,7 +113,8 @@ def check(network, batches, program):
     for arguments in batches:
         difference, unsaved = _compare_training(network, arguments, program)
         if difference:
-            found = list(itertools.islice(_blame(network, "", difference, _record_arguments(network, arguments)), MOST_LAYERS))
+            with _borrowed(network):                    # a layer that is exported alone keeps the mode that it has in the network
+                found = list(itertools.islice(_blame(network, "", difference, _record_arguments(network, arguments)), MOST_LAYERS))
             return [f"  {place}: {one.what}" for place, one in found] + list(dict.fromkeys(one.advice for _, one in found)), []
     doubts = []
     if unsaved:
@@ -211,7 +241,9 @@ def _step(module, arguments, number, input_scale, gradient_scale, unsaved):
 def _evaluates_alike(network, arguments, program):
     """Returns False if images would differ from those of the module after eval()."""
     with _borrowed(network), torch.no_grad():
-        for layer in network.eval().modules():
+        training = [layer for layer in network.modules() if layer.training]
+        network.eval()
+        for layer in training:
             # The saved spectral norm always makes one more iteration, which only improves its estimate.
             if isinstance(layer, _SpectralNorm) or any(isinstance(hook, SpectralNorm) for hook in layer._forward_pre_hooks.values()):
                 layer.training = True
@@ -319,9 +351,17 @@ def _states_of_generators(module):
 
 @contextlib.contextmanager
 def _borrowed(module):
-    """Puts the module in training mode, with float32 tensors on the CPU, and restores it afterwards."""
+    """Puts the module in training mode, with float32 tensors on the CPU, and restores it afterwards.
+
+    If only some of its layers are in evaluation mode, such as a frozen batch norm, they stay so.
+    """
     with _restored(module):
-        yield module.float().train()
+        is_mixed = any(layer.training for layer in module.modules())
+        frozen = [layer for layer in module.modules() if is_mixed and not layer.training]
+        module.float().train()
+        for layer in frozen:
+            layer.training = False
+        yield module
 
 
 @contextlib.contextmanager
@@ -358,6 +398,16 @@ def _copied(arguments):
         return tensor.detach().to("cpu", torch.float32 if tensor.is_floating_point() else tensor.dtype, copy=True)
 
     return tree_map_only(torch.Tensor, copied, arguments)
+
+
+def _varied(arguments):
+    """Returns copies whose rows differ from each other and from zero, which those of an example may not."""
+    generator = torch.Generator().manual_seed(0)
+
+    def varied(tensor):
+        return tensor.lerp(torch.rand(tensor.shape, generator=generator), 0.25) if tensor.is_floating_point() else tensor
+
+    return tree_map_only(torch.Tensor, varied, _copied(arguments))
 
 
 def _call(module, arguments):

@@ -47,7 +47,7 @@ def run(
     discriminator: Module | None = None,
     reverse_generator: Module | None = None,
     reverse_discriminator: Module | None = None,
-    losses: Mapping[str, Module | tuple[Module, float]] | None = None,
+    losses: Mapping[str, Module | tuple[Module, float | Sequence[float] | Json]] | None = None,
     metrics: Mapping[str, Module] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
@@ -73,6 +73,7 @@ def run(
         generator, discriminator: Your own networks. By default, the built-in ones.
         reverse_generator, reverse_discriminator: For the task unpaired, the generator from B to A and the discriminator of A.
         losses: Your own losses by name, each a module or a pair of a module and its weight. See `divco.losses`.
+            To search the weight, give a list of values or a range, such as `log_uniform`.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr". Each has a list of values or a range, such as `log_uniform`.
         trials: The most trials to train.
@@ -109,11 +110,15 @@ def run(
     modules = {f"model.{key}": network for key, network in networks.items()}
     modules |= {f"losses.{key}.file": loss for key, (loss, _) in weighted.items()}
     modules |= {f"metrics.{key}.file": metric for key, metric in (metrics or {}).items()}
+    weights = {f"losses.{key}.weight": weight for key, (_, weight) in weighted.items() if weight is not None}
+    if twice := weights.keys() & (parameters or {}).keys():
+        raise ValueError(f"{', '.join(sorted(twice))}: given in both losses= and parameters=; remove one of them")
+    searched = {path: weight for path, weight in weights.items() if isinstance(weight, (Mapping, list, tuple, range)) or getattr(weight, "ndim", 0)}
     draft = _spec.Draft(source)
-    draft.change(_spec.locate(_describe(name, parameters or {}, settings), pathlib.Path.cwd()))
+    draft.change(_spec.locate(_describe(name, {**(parameters or {}), **searched}, settings), pathlib.Path.cwd()))
     draft.change(_describe_goal(goal, metrics or {}))
     draft.change({} if trials is None else {"limits": {"max_trials": trials}})
-    draft.set({f"losses.{key}.weight": float(weight) for key, (_, weight) in weighted.items() if weight is not None})
+    draft.set({path: float(weight) for path, weight in weights.items() if path not in searched})
     draft.set(dict.fromkeys(modules, _NOT_EXPORTED))
     report = draft.validate(server)
 
@@ -139,6 +144,8 @@ def run(
     else:
         return sweep.resume(wait=wait)
 
+    if suggestions := draft.list_suggestions():
+        write_remark(f"chosen for these images, unless you set them: {', '.join(f'{path}={json.dumps(value)}' for path, value in suggestions.items())}")
     file = _spec.write(draft.combine(), results / OWN_FILES / f"{id}.json")
     if server is None:
         follow(id, None, progress, "run", file, *to_options(id=id, results=results, devices=devices))

@@ -53,10 +53,21 @@ class Draft:
         for path in self.given.get("parameters", {}):
             _remove(spec, f"trial.{path}")
 
+        # init's shards are meant for init's batch_size.
+        if self.is_given("batch_size"):
+            _remove(spec, "trial.shards")
+
         # init's load_size is meant for init's image_size. With another one, it would crop the images.
         if self.is_given("model.image_size") and _remove(spec, "trial.dataset.load_size"):
             spec["trial"]["dataset"]["load_size"] = _find(self.given, "trial.model.image_size")
         return _without_none(_merge(spec, self.given))
+
+    def list_suggestions(self) -> Json:
+        """Returns the fields of the trial whose values init has chosen, by path."""
+        spec = self.combine()
+        return {
+            path: value for path, value in _flatten(self.suggested.get("trial", {})).items()
+            if _find(spec, f"trial.{path}") == value and (path == "task" or not self.is_given(path))}
 
     def validate(self, server: str | None) -> Json:
         """Returns the report of `divco validate`. First drops the suggestions that don't fit, such as `negatives` with `objective: none`."""
@@ -146,6 +157,13 @@ def _merge(base: Any, changes: Any) -> Any:
 
 def _without_none(spec: Json) -> Json:
     return {name: _without_none(value) if isinstance(value, dict) else value for name, value in spec.items() if value is not None}
+
+
+def _flatten(fields: Json, prefix: str = "") -> Json:
+    flat: Json = {}
+    for name, value in fields.items():
+        flat |= _flatten(value, f"{prefix}{name}.") if isinstance(value, dict) else {prefix + name: value}
+    return flat
 
 
 def _find(spec: Any, path: str) -> Any:

@@ -19,32 +19,48 @@ UPDATES = ("generator", "discriminator", "both")
 def save_loss(loss: nn.Module, file: str | os.PathLike[str], /, **examples: Any) -> None:
     """Writes a loss or a metric to the path `file`.
 
-    The parameters of `loss.forward` say what it takes, and must be among INPUTS. It returns one number for each row, [rows].
+    The parameters of `loss.forward` say what it takes, and must be among INPUTS or have a default. It returns one number for each row, [rows].
     Its attribute `update` says which network it trains: "generator" (the default), "discriminator" or "both".
-    It runs as after eval(), and its own weights are never trained.
+    It runs as after eval(), and its own weights and buffers never change.
 
     `examples` are example inputs with 2 rows or more, by name. Those that `forward` doesn't take are ignored.
 
     Raises ValueError if the module doesn't have this form, and ExportError if the saved loss has other values or gradients than the module.
+    Warns if a row's number depends on other rows.
     """
     name, update = type(loss).__name__, getattr(loss, "update", "generator")
-    taken = list(inspect.signature(loss.forward).parameters)
+    if update not in UPDATES:
+        raise ValueError(f"{name}.update is {update!r}; expected one of {', '.join(UPDATES)}")
+    module, inputs = _prepare(loss, examples)
+    if _parity.mixes_rows(module, ((inputs,), {})):
+        warnings.warn(
+            f"{name} mixes the rows of a batch. As a loss, it sees only one shard of the batch, so set shards.data to 1. "
+            "As a metric, it would see one row at a time, and be wrong.", stacklevel=2)
+    if any(weight.requires_grad for weight in loss.parameters()):
+        warnings.warn(f"{file}: the weights of a loss are never trained; if that's what you want, call requires_grad_(False)", stacklevel=2)
+    names = [f"{one}[{i}]" if one.endswith("_outputs") else one for one in inputs for i in range(len(tree_leaves(inputs[one])))]
+    networks._save(module, (inputs,), file, {"inputs": names, "update": update})
+
+
+def _prepare(loss: nn.Module, examples: dict[str, Any]) -> tuple[nn.Module, dict[str, Any]]:
+    """Checks that a module has the form of a loss. Returns the module to export, and the examples that it takes."""
+    name, parameters = type(loss).__name__, inspect.signature(loss.forward).parameters
+    taken = [one.name for one in parameters.values() if one.name in INPUTS or one.default is one.empty] or list(parameters)
     if unknown := [one for one in [*taken, *examples] if one not in INPUTS]:
         raise ValueError(f"{name}: {unknown[0]} is not an input of losses; use only {', '.join(INPUTS)}")
     if missing := [one for one in taken if examples.get(one) is None]:
         raise ValueError(f"{name} takes {missing[0]}; pass an example, as in save_loss(..., {missing[0]}=...)")
-    if update not in UPDATES:
-        raise ValueError(f"{name}.update is {update!r}; expected one of {', '.join(UPDATES)}")
 
-    module, inputs = _Evaluating(loss), ({one: examples[one] for one in taken},)
-    values = _parity.try_out(module, (inputs, {}))
+    module, inputs = _Evaluating(loss), {one: examples[one] for one in taken}
+    values = _parity.try_out(module, ((inputs,), {}))
     if not isinstance(values, Tensor) or values.shape != tree_leaves(inputs)[0].shape[:1]:
         found = f"the shape {list(values.shape)}" if isinstance(values, Tensor) else f"a {type(values).__name__}"
         raise ValueError(f"{name} returns {found}; expected one number for each row, so use reduction='none' and .flatten(1).mean(1)")
-    if any(weight.requires_grad for weight in loss.parameters()):
-        warnings.warn(f"{file}: the weights of a loss are never trained; if that's what you want, call requires_grad_(False)", stacklevel=2)
-    names = [f"{one}[{i}]" if one.endswith("_outputs") else one for one in taken for i in range(len(tree_leaves(examples[one])))]
-    networks._save(module, inputs, file, {"inputs": names, "update": update})
+    if changed := _parity.find_changed_buffers(module, ((inputs,), {})):
+        raise networks.ExportError(
+            f"{name} changes its buffer {', '.join(one.removeprefix('loss.') for one in changed)}, but a loss starts every call with the saved buffers; "
+            "compute it from its inputs alone")
+    return module, inputs
 
 
 class _Evaluating(nn.Module):

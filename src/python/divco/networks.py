@@ -24,6 +24,8 @@ def save_network(network, inputs, file, features=None, logits=None):
     `logits` is for a discriminator with several scales, or with more than two outputs. It's a function that picks the logits of the adversarial
     loss from the discriminator's result, such as `lambda scales: [scale[-1] for scale in scales]`.
 
+    Layers that you have put in evaluation mode, such as a frozen batch norm, train in that mode. If all layers are in it, train() is called first.
+
     torch.export saves only the tensor operations of one forward pass. So this function runs both the module and the saved network on the CPU, and
     compares their outputs, buffers and gradients. The module and the state of the random number generators stay as they were.
 

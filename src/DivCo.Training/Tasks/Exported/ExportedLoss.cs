@@ -83,13 +83,15 @@ internal sealed class ExportedLoss : IDisposable
     public static ExportedLoss Open(LossFile file, LossInputs<long[]> shapes, ComputeDevice device) =>
         ExportedNetwork.Explain(file.Field, file.Path, () => new ExportedLoss(file, shapes.ByName(), device));
 
-    /// <summary>Returns the sum over all rows, a float64 scalar. The module runs as after <c>eval()</c>, on float32 copies of its inputs.</summary>
+    /// <summary>Returns the sum over all rows, a float64 scalar. The module runs as after <c>eval()</c>, in float32, on copies of its inputs.</summary>
     /// <param name="inputs">The result of <see cref="LossInputs{T}.ByName"/>.</param>
     public Tensor Sum(Dictionary<string, Tensor> inputs)
     {
         Tensor[] copies = [.. Network.TaskInputs.Select(input => inputs[input.Name].to(float32, copy: true))];
-        return Network
-            .Call(_parameters.Constants, new CallBuffers(_buffers, Result: null), copies)[0]
+        return PrecisionScope
+            .WithoutAutocast(() =>
+                Network.Call(_parameters.Constants, new CallBuffers(_buffers, Result: null), copies)[0]
+            )
             .to(float64)
             .sum();
     }

@@ -32,6 +32,36 @@ public sealed class OwnLossTests
         StepResults.AssertEqual(ours, Step(config with { DataShards = 2 }), 1e-5);
     }
 
+    [Fact]
+    public void A_loss_runs_in_float32_during_a_forward_pass_in_bf16()
+    {
+        TorchRuntime.Initialise();
+        using var scope = NewDisposeScope();
+        var device = ComputeDevice.Cpu.WithPrecision(Precision.Bf16);
+        using var loss = ExportedLoss.Open(File("perceptual"), LossInputs.Describe(Classes(1), [4]), device);
+        var images = arange(2048, dtype: float32).sin().reshape(2, 1, 32, 32);
+        var inputs = new Dictionary<string, Tensor> { ["generated"] = images, ["real"] = images.cos() };
+        var expected = loss.Sum(inputs).item<double>();
+        using var forward = device.Forward();
+        Assert.Equal(expected, loss.Sum(inputs).item<double>());
+        Assert.Equal(ScalarType.BFloat16, images.matmul(images).dtype);
+    }
+
+    [Fact]
+    public void A_divergence_names_the_losses_that_are_not_finite()
+    {
+        var config = Classes(1) with { Losses = [File("root"), File("sound")] };
+        var losses = new Dictionary<string, double>
+        {
+            ["loss_g"] = double.NaN,
+            ["loss_sound"] = 1,
+            ["loss_root"] = double.NaN,
+        };
+        var message = Assert.Throws<DivergedException>(() => DivergedException.ThrowIfAny(1, losses, config)).Message;
+        Assert.Mentions(message, "loss_g", "loss_root", "trial.losses.root.file");
+        Assert.DoesNotContain("sound", message, StringComparison.Ordinal);
+    }
+
     /// <summary>The perceptual loss changes its inputs in place, and has dropout and batch norm.</summary>
     [Theory]
     [InlineData(false)]

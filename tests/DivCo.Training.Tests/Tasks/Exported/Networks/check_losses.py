@@ -1,5 +1,7 @@
 """Tests divco.losses, and the logits of save_network. OwnLossTests runs this script, and then tries the files that it writes."""
 import math
+import os
+import warnings
 
 import torch
 from torch import nn
@@ -78,3 +80,30 @@ refuse(ExportError, ["Reverse", "detach()"], save_loss, Of(lambda x, y: Reverse.
 scales = Of(lambda x, y: [x[:, :1], y[:, :1, ::2, ::2]])
 refuse(ValueError, ["2 tensors", "logits="], save_network, scales, (generated, real), "no.pt2")
 refuse(ValueError, ["unchanged"], save_network, scales, (generated, real), "no.pt2", logits=lambda outputs: outputs[0] * 2)
+
+
+class Ramp(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.register_buffer("calls", torch.zeros(()))
+
+    def forward(self, generated):
+        self.calls += 1
+        return generated.mean((1, 2, 3)) * self.calls
+
+
+class Charbonnier(nn.Module):
+    def forward(self, generated, real, eps=1e-3):
+        return ((generated - real).square() + eps).sqrt().mean((1, 2, 3))
+
+
+def warnings_of(loss):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        save_loss(loss, os.devnull, generated=torch.zeros_like(real), real=torch.zeros_like(real))
+    return "".join(str(warning.message) for warning in caught)
+
+
+refuse(ExportError, ["buffer calls"], save_loss, Ramp(), "no.pt2", **both)
+assert "shards.data" in warnings_of(Of(lambda x, y: (x - x.mean(0)).abs().mean((1, 2, 3))))
+assert "shards.data" not in warnings_of(Charbonnier()) + warnings_of(SSIM())
