@@ -83,11 +83,9 @@ public sealed class TransferTests
         Assert.Mentions((await laptop.Run(1, "extend", "mine", "sweep.yaml")).Errors, "dataset.path", "SHA-256");
 
         // The server doesn't hand out an upload that was damaged on its disk.
-        var stored = Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.pack")[0];
-        var intact = File.ReadAllBytes(stored);
-        File.WriteAllBytes(stored, [.. intact.Select((value, place) => place == 100 ? (byte)~value : value)]);
-        Assert.Mentions((await laptop.Run(1, "download", "mine")).Errors, Path.GetFileName(stored), "mine/N");
-        File.WriteAllBytes(stored, intact);
+        InvertAByteOfEachPack();
+        Assert.Mentions((await laptop.Run(1, "download", "mine")).Errors, ".pack", "mine/N");
+        InvertAByteOfEachPack();
 
         // The download needs neither the cluster nor the photos.
         await laptop.Run("download", "mine");
@@ -122,6 +120,16 @@ public sealed class TransferTests
         laptop.Write("sweep.yaml", Searching.Replace("path: photos", "path: shared"));
         await laptop.Run("submit", "sweep.yaml", "--id", "shared");
         await scenario.Sweep("shared").WaitForSuccess();
+
+        void InvertAByteOfEachPack()
+        {
+            foreach (var pack in Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.pack"))
+            {
+                var bytes = File.ReadAllBytes(pack);
+                bytes[100] ^= 0xff;
+                File.WriteAllBytes(pack, bytes);
+            }
+        }
     }
 
     [Fact]
