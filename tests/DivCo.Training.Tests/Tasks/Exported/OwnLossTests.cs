@@ -39,7 +39,7 @@ public sealed class OwnLossTests
         using var scope = NewDisposeScope();
         var device = ComputeDevice.Cpu.WithPrecision(Precision.Bf16);
         using var loss = ExportedLoss.Open(File("perceptual"), LossInputs.Describe(Classes(1), [4]), device);
-        var images = arange(2048, dtype: float32).sin().reshape(2, 1, 32, 32);
+        var images = linspace(0, 2047, 2048, dtype: float32).sin().reshape(2, 1, 32, 32);
         var inputs = new Dictionary<string, Tensor> { ["generated"] = images, ["real"] = images.cos() };
         var expected = loss.Sum(inputs).item<double>();
         using var forward = device.Forward();
