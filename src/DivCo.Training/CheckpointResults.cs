@@ -156,7 +156,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         {
             weights.AddRange(_task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
             Load(checkpoint, weights);
-            var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as IConditionedImages;
+            var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as ConditionedImages;
             return (
                 FixedSamples.Generate(_task, weights, run.Replica.Config.Seed, _leaving.Token, inspect),
                 OwnMetrics.Compute(run.Replica.Config, _task, weights, images, _leaving.Token)

@@ -39,7 +39,7 @@ public sealed class AttributeTrainingTests : IDisposable
             .Range(0, _images.Count)
             .CountBy(index =>
             {
-                ((IConditionedImages)_images).CopySample(index, Augmentation.None, condition, image);
+                _images.CopySample(index, Augmentation.None, condition, image);
                 return string.Join(' ', condition);
             })
             .ToDictionary();

@@ -39,19 +39,12 @@ internal static class ShapedTrials
             _ => new WaveClasses(new WaveDomains(config.Model.Channels, config.Model.ImageSize)),
         };
 
-    private sealed class WaveClasses(WaveDomains waves) : LabelledImages
+    private sealed class WaveClasses(WaveDomains waves)
+        : LabelledImages(waves.Name, waves.Channels, waves.ImageSize, waves.Sha256)
     {
-        public override string Name => waves.Name;
-
         public override int Count => waves.CountA;
 
         public override IReadOnlyList<string> ClassNames => ["first", "second", "third"];
-
-        public override int Channels => waves.Channels;
-
-        public override ImageSize ImageSize => waves.ImageSize;
-
-        public override string Sha256 => waves.Sha256;
 
         public override int Label(int index) => index % Classes;
 

@@ -240,17 +240,10 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         );
 
     /// <summary>The first images of a data set.</summary>
-    private sealed class FewImages(LabelledImages images, int count) : LabelledImages
+    private sealed class FewImages(LabelledImages images, int count)
+        : LabelledImages(images.Name, images.Channels, images.ImageSize, $"{count} of {images.Sha256}")
     {
-        public override string Name => images.Name;
-
         public override int Count => count;
-
-        public override int Channels => images.Channels;
-
-        public override ImageSize ImageSize => images.ImageSize;
-
-        public override string Sha256 => $"{count} of {images.Sha256}";
 
         public override IReadOnlyList<string> ClassNames => images.ClassNames;
 

@@ -10,19 +10,22 @@ namespace DivCo.Training.Data;
 /// Images for training or evaluation, read-only and shared by all devices of a process. Depending on the task, they are
 /// <see cref="LabelledImages"/>, <see cref="ImagePairs"/> or <see cref="ImageDomains"/>.
 /// </summary>
-public abstract class Dataset
+public abstract class Dataset(string name, int channels, ImageSize imageSize, string sha256)
 {
     /// <summary>Name of the data set, as in a spec's <c>dataset.name</c>.</summary>
-    public abstract string Name { get; }
+    public string Name => name;
 
     /// <summary>Number of channels of the images that a model generates.</summary>
-    public abstract int Channels { get; }
+    public int Channels => channels;
 
     /// <summary>Height and width of an image in pixels.</summary>
-    public abstract ImageSize ImageSize { get; }
+    public ImageSize ImageSize { get; private protected init; } = imageSize;
 
     /// <summary>SHA-256 (lower-case hex) that identifies the images and their order.</summary>
-    public abstract string Sha256 { get; }
+    public string Sha256 { get; private protected init; } = sha256;
+
+    /// <summary>Number of conditions for which a model can generate images: labels, or images to translate.</summary>
+    public abstract int Conditions { get; }
 
     /// <summary>Files that were skipped because they can't be used, each with the reason.</summary>
     public IReadOnlyList<string> Skipped => Packed?.Facts.Report?.Skipped ?? [];
@@ -35,6 +38,9 @@ public abstract class Dataset
 
     /// <summary>Number of values in one image: channels * height * width.</summary>
     public int ImageLength => Channels * ImageSize.Pixels;
+
+    /// <summary>Shape of one condition: [classes] or [attributes], or [C, H, W] for an image.</summary>
+    internal abstract long[] ConditionShape { get; }
 
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
@@ -49,6 +55,9 @@ public abstract class Dataset
     /// <exception cref="TrainingConfigException">The data set is of another kind. The message lists the data sets that fit the task.</exception>
     internal T As<T>(string task)
         where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
+
+    /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
+    internal abstract void CopyCondition(int condition, Span<float> values);
 
     private protected void Check(int index, int count, Span<float> destination, int length, string what = "images")
     {

@@ -72,7 +72,7 @@ public static class DatasetCatalog
     internal static (long[] Shape, bool HasAttributes) DescribeCondition(TrainingConfig config, string? dataRoot) =>
         config.Dataset.Name == ImageFolder.DatasetName
             ? ImageFolder.DescribeCondition(DatasetRequest.For(config, Split.Train, dataRoot))
-            : (((IConditionedImages)Open(config, Split.Train, dataRoot)).ConditionShape, false);
+            : (Open(config, Split.Train, dataRoot).ConditionShape, false);
 
     /// <summary>Opens a data set without mirroring.</summary>
     /// <inheritdoc cref="Open(DatasetRequest)"/>

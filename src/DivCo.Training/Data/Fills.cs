@@ -24,6 +24,7 @@ public sealed class Fills : ImagePairs
     private readonly FillsFigure[] _figures;
 
     private Fills(Split split)
+        : base(DatasetName, channels: 1, Size, sha256: "")
     {
         // Test pairs continue the numbering of the training pairs, so no pair is in both splits.
         var (first, count) = split == Split.Train ? (0, TrainingPairs) : (TrainingPairs, TestPairs);
@@ -43,22 +44,10 @@ public sealed class Fills : ImagePairs
     public static int Greys => _levels.Length;
 
     /// <inheritdoc/>
-    public override string Name => DatasetName;
-
-    /// <inheritdoc/>
     public override int Count => _figures.Length;
 
     /// <inheritdoc/>
-    public override int Channels => 1;
-
-    /// <inheritdoc/>
     public override int InputChannels => 1;
-
-    /// <inheritdoc/>
-    public override ImageSize ImageSize => Size;
-
-    /// <inheritdoc/>
-    public override string Sha256 { get; }
 
     /// <summary>Creates the training or test pairs.</summary>
     /// <exception cref="DatasetException">The model's image size or number of channels doesn't fit the data set.</exception>

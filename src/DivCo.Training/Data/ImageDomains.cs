@@ -1,7 +1,10 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Data;
 
 /// <summary>Images of two domains, A and B, without any pairs.</summary>
-public abstract class ImageDomains : Dataset
+public abstract class ImageDomains(string name, int channels, ImageSize imageSize, string sha256)
+    : Dataset(name, channels, imageSize, sha256)
 {
     /// <summary>Number of images of domain A.</summary>
     public abstract int CountA { get; }
@@ -11,6 +14,11 @@ public abstract class ImageDomains : Dataset
 
     /// <summary>Names of the two domains, A first.</summary>
     public abstract IReadOnlyList<string> DomainNames { get; }
+
+    /// <summary>Number of conditions: the images of domain A, which are translated to B, followed by those of domain B, which are translated to A.</summary>
+    public sealed override int Conditions => CountA + CountB;
+
+    internal sealed override long[] ConditionShape => ImageSize.Shape(Channels);
 
     internal sealed override DatasetKind Kind => DatasetKind.ImageDomains;
 
@@ -30,6 +38,18 @@ public abstract class ImageDomains : Dataset
     {
         Check(index, CountB, chw, ImageLength, "images of domain B");
         Copy(1, index, augmentation, chw);
+    }
+
+    internal override void CopyCondition(int condition, Span<float> values)
+    {
+        if (condition < CountA)
+        {
+            CopyA(condition, Augmentation.None, values);
+        }
+        else
+        {
+            CopyB(condition - CountA, Augmentation.None, values);
+        }
     }
 
     /// <param name="domain">0 for A, 1 for B.</param>

@@ -1,32 +1,29 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Data;
 
 /// <summary>Pairs of an input image (the condition) and a target image, aligned pixel by pixel.</summary>
-public abstract class ImagePairs : Dataset, IConditionedImages
+public abstract class ImagePairs(string name, int channels, ImageSize imageSize, string sha256)
+    : ConditionedImages(name, channels, imageSize, sha256)
 {
-    /// <summary>Number of pairs.</summary>
-    public abstract int Count { get; }
-
     /// <summary>Channels of an input image.</summary>
     public abstract int InputChannels { get; }
 
     /// <summary>Number of values in one input image.</summary>
     public int InputLength => InputChannels * ImageSize.Pixels;
 
-    int IConditionedImages.Conditions => Count;
+    /// <inheritdoc/>
+    public sealed override int Conditions => Count;
 
-    long[] IConditionedImages.ConditionShape => ImageSize.Shape(InputChannels);
+    internal sealed override long[] ConditionShape => ImageSize.Shape(InputChannels);
 
     internal sealed override DatasetKind Kind => DatasetKind.ImagePairs;
 
-    void IConditionedImages.CopyCondition(int condition, Span<float> values) =>
+    internal override void CopyCondition(int condition, Span<float> values) =>
         CopyPair(condition, Augmentation.None, values, new float[ImageLength]);
 
-    void IConditionedImages.CopySample(
-        int index,
-        Augmentation augmentation,
-        Span<float> condition,
-        Span<float> image
-    ) => CopyPair(index, augmentation, condition, image);
+    internal override void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image) =>
+        CopyPair(index, augmentation, condition, image);
 
     /// <summary>Copies both images of a pair: channels, then rows, then columns, values in [-1, 1].</summary>
     /// <param name="augmentation">Crop and mirroring, the same for both images. Ignored if the data set wasn't opened with augmentation.</param>

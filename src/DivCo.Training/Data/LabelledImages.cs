@@ -4,37 +4,20 @@ using DivCo.Protocol;
 namespace DivCo.Training.Data;
 
 /// <summary>Images that each have a condition: a class or another image.</summary>
-internal interface IConditionedImages
+public abstract class ConditionedImages(string name, int channels, ImageSize imageSize, string sha256)
+    : Dataset(name, channels, imageSize, sha256)
 {
-    string Name { get; }
-
-    int Count { get; }
-
-    int Channels { get; }
-
-    ImageSize ImageSize { get; }
-
-    int ImageLength { get; }
-
-    /// <summary>Number of different conditions.</summary>
-    int Conditions { get; }
-
-    /// <summary>Shape of one condition: [classes] or [attributes], or [C, H, W] for an image.</summary>
-    long[] ConditionShape { get; }
-
-    /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
-    void CopyCondition(int condition, Span<float> values);
+    /// <summary>Number of images or pairs.</summary>
+    public abstract int Count { get; }
 
     /// <summary>Copies an image and its condition, with the same augmentation for both.</summary>
-    void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image);
+    internal abstract void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image);
 }
 
 /// <summary>Images with one label each. A label stands for a class, or for a vector of attributes.</summary>
-public abstract class LabelledImages : Dataset, IConditionedImages
+public abstract class LabelledImages(string name, int channels, ImageSize imageSize, string sha256)
+    : ConditionedImages(name, channels, imageSize, sha256)
 {
-    /// <summary>Number of images.</summary>
-    public abstract int Count { get; }
-
     /// <summary>Names of the elements of a condition: the classes in the order of their labels, or the attributes.</summary>
     public abstract IReadOnlyList<string> ClassNames { get; }
 
@@ -45,7 +28,7 @@ public abstract class LabelledImages : Dataset, IConditionedImages
     public virtual IReadOnlyList<float[]>? Vectors => null;
 
     /// <summary>Number of different labels.</summary>
-    public int Conditions => Vectors?.Count ?? Classes;
+    public sealed override int Conditions => Vectors?.Count ?? Classes;
 
     /// <summary>
     /// Creates a data set with class names but no images. With such a data set, a model can generate images on machines that don't have the original
@@ -58,11 +41,11 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         IReadOnlyList<float[]>? vectors = null
     ) => new ClassNamesOnly(names, channels, imageSize, vectors);
 
-    long[] IConditionedImages.ConditionShape => [Classes];
+    internal sealed override long[] ConditionShape => [Classes];
 
     internal sealed override DatasetKind Kind => DatasetKind.LabelledImages;
 
-    void IConditionedImages.CopyCondition(int condition, Span<float> values)
+    internal override void CopyCondition(int condition, Span<float> values)
     {
         if (Vectors is not null)
         {
@@ -74,9 +57,9 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         values[condition] = 1;
     }
 
-    void IConditionedImages.CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image)
+    internal override void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image)
     {
-        ((IConditionedImages)this).CopyCondition(Label(index), condition);
+        CopyCondition(Label(index), condition);
         CopyImage(index, augmentation, image);
     }
 
@@ -130,18 +113,10 @@ public abstract class LabelledImages : Dataset, IConditionedImages
         int channels,
         ImageSize imageSize,
         IReadOnlyList<float[]>? vectors
-    ) : LabelledImages
+    ) : LabelledImages("classes", channels, imageSize, sha256: "")
     {
-        public override string Name => "classes";
-
         /// <summary>Pretends to have one image for each class, because a task can't be created for an empty data set.</summary>
         public override int Count => Conditions;
-
-        public override int Channels => channels;
-
-        public override ImageSize ImageSize => imageSize;
-
-        public override string Sha256 => "";
 
         public override IReadOnlyList<string> ClassNames => names;
 

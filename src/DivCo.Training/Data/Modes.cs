@@ -33,8 +33,8 @@ public sealed class Modes : LabelledImages
     private readonly int _first;
 
     private Modes(ImageSize imageSize, int channels, Split split)
+        : base(DatasetName, channels, imageSize, sha256: "")
     {
-        (ImageSize, Channels) = (imageSize, channels);
         var training = Classes * ModesPerClass * ImagesPerMode;
         (_first, Count) = split == Split.Train ? (0, training) : (training, training / 2);
         _centres = new float[Classes * ModesPerClass * ImageLength];
@@ -56,19 +56,7 @@ public sealed class Modes : LabelledImages
     public static int ModesPerClass => ModeFigure.Places;
 
     /// <inheritdoc/>
-    public override string Name => DatasetName;
-
-    /// <inheritdoc/>
     public override int Count { get; }
-
-    /// <inheritdoc/>
-    public override int Channels { get; }
-
-    /// <inheritdoc/>
-    public override ImageSize ImageSize { get; }
-
-    /// <inheritdoc/>
-    public override string Sha256 { get; }
 
     /// <inheritdoc/>
     public override IReadOnlyList<string> ClassNames => ModeFigure.Names;

@@ -22,6 +22,7 @@ public sealed class LooseImages : LabelledImages
     /// <param name="size">Size to which the images are resized. Null for the most frequent one among the first images, but at most 1,024 pixels.</param>
     /// <exception cref="DatasetException">The folder can't be read, or has no images.</exception>
     public LooseImages(string path, ImageSize? size = null)
+        : base(path, channels: 3, imageSize: default, sha256: "")
     {
         var folders = new FolderTree(path).WithSubfolders().ToList();
         if (folders.Find(folder => folder.Fault is not null) is { } unreadable)
@@ -30,23 +31,15 @@ public sealed class LooseImages : LabelledImages
         }
 
         _files = [.. folders.SelectMany(folder => folder.Images).Where(file => !IsOverview(file))];
-        Name = path;
         ImageSize = size ?? FindUsualSize();
         _form = new ImageForm([new PixelFormat(Channels, PixelFormat.Bytes)], ImageSize, Crop: false);
+
+        // The hash of the files' paths and versions changes with their content.
         var versions = string.Join('\n', _files.Select(file => $"{file} {FileVersion.Of(file)}"));
         Sha256 = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(versions)));
     }
 
-    public override string Name { get; }
-
     public override int Count => _files.Length;
-
-    public override int Channels => 3;
-
-    public override ImageSize ImageSize { get; }
-
-    /// <summary>Hash of the files' paths and versions, which changes with their content.</summary>
-    public override string Sha256 { get; }
 
     public override IReadOnlyList<string> ClassNames => [Name];
 

@@ -20,7 +20,7 @@ internal static class OwnMetrics
         TrainingConfig config,
         GanTask task,
         IReadOnlyList<FlatTensors> state,
-        IConditionedImages? images,
+        ConditionedImages? images,
         CancellationToken abort
     )
     {

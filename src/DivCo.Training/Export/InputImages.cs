@@ -127,19 +127,11 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             ? (width, height)
             : null;
 
-    private sealed class NoPairs(ModelConfig model) : ImagePairs
+    private sealed class NoPairs(ModelConfig model) : ImagePairs("input", model.Channels, model.ImageSize, sha256: "")
     {
-        public override string Name => "input";
-
         public override int Count => 2;
 
-        public override int Channels => model.Channels;
-
         public override int InputChannels => model.InputChannels;
-
-        public override ImageSize ImageSize => model.ImageSize;
-
-        public override string Sha256 => "";
 
         private protected override void Copy(
             int index,
@@ -149,21 +141,14 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         ) { }
     }
 
-    private sealed class NoDomains(ModelConfig model) : ImageDomains
+    private sealed class NoDomains(ModelConfig model)
+        : ImageDomains("input", model.Channels, model.ImageSize, sha256: "")
     {
-        public override string Name => "input";
-
         public override int CountA => 2;
 
         public override int CountB => 2;
 
         public override IReadOnlyList<string> DomainNames => ["A", "B"];
-
-        public override int Channels => model.Channels;
-
-        public override ImageSize ImageSize => model.ImageSize;
-
-        public override string Sha256 => "";
 
         private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) { }
     }

@@ -68,17 +68,9 @@ public sealed class DatasetCatalogTests
 
     private static DatasetRequest Request(string name) => new($"test-{name}", Split.Train, 1000, 3, null);
 
-    private sealed class Images : LabelledImages
+    private sealed class Images() : LabelledImages("images", 3, 1000, sha256: "")
     {
-        public override string Name => "images";
-
         public override int Count => 100;
-
-        public override int Channels => 3;
-
-        public override ImageSize ImageSize => 1000;
-
-        public override string Sha256 => "";
 
         public override IReadOnlyList<string> ClassNames => ["all"];
 

@@ -1,4 +1,3 @@
-using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 
@@ -50,16 +49,8 @@ public sealed class EvaluationPlanTests
 
     private static NoImages DatasetOfPairs() => new();
 
-    private sealed class NoImages : ImagePairs
+    private sealed class NoImages() : ImagePairs("none", 1, 32, sha256: "")
     {
-        public override string Name => "none";
-
-        public override int Channels => 1;
-
-        public override ImageSize ImageSize => 32;
-
-        public override string Sha256 => "";
-
         public override int Count => 0;
 
         public override int InputChannels => 1;

@@ -47,6 +47,8 @@ internal sealed class PackedImages(
     /// <inheritdoc cref="Dataset.Warning"/>
     public string? Warning { get; set; }
 
+    private bool IsReversed => request.IsReversed && facts.ReversedSha256 is not null;
+
     public Dataset ToDataset() =>
         index.Description.Kind switch
         {
@@ -128,17 +130,10 @@ internal sealed class PackedImages(
         }
     }
 
-    private sealed class Labelled(PackedImages images) : LabelledImages
+    private sealed class Labelled(PackedImages images)
+        : LabelledImages(images.Request.Name, images.Request.Channels, images.Request.ImageSize, images.Facts.Sha256)
     {
-        public override string Name => images.Request.Name;
-
         public override int Count => images.Index.Rows.Length;
-
-        public override int Channels => images.Request.Channels;
-
-        public override ImageSize ImageSize => images.Request.ImageSize;
-
-        public override string Sha256 => images.Facts.Sha256;
 
         public override IReadOnlyList<string> ClassNames => images.Index.Description.ElementNames;
 
@@ -156,21 +151,17 @@ internal sealed class PackedImages(
             images.Copy(index, augmentation, chw);
     }
 
-    private sealed class Pairs(PackedImages images) : ImagePairs
+    private sealed class Pairs(PackedImages images)
+        : ImagePairs(
+            images.Request.Name,
+            images.Request.Channels,
+            images.Request.ImageSize,
+            images.IsReversed ? images.Facts.ReversedSha256! : images.Facts.Sha256
+        )
     {
-        private readonly bool _isReversed = images.Request.IsReversed && images.Facts.ReversedSha256 is not null;
-
-        public override string Name => images.Request.Name;
-
         public override int Count => images.Index.Rows.Length;
 
-        public override int Channels => images.Request.Channels;
-
         public override int InputChannels => images.Request.InputChannels;
-
-        public override ImageSize ImageSize => images.Request.ImageSize;
-
-        public override string Sha256 => _isReversed ? images.Facts.ReversedSha256! : images.Facts.Sha256;
 
         private protected override PackedImages Packed => images;
 
@@ -181,28 +172,21 @@ internal sealed class PackedImages(
             Span<float> target
         )
         {
-            var first = _isReversed ? target : input;
-            images.Copy(index, augmentation, first, _isReversed ? input : target);
+            var first = images.IsReversed ? target : input;
+            images.Copy(index, augmentation, first, images.IsReversed ? input : target);
         }
     }
 
-    private sealed class Domains(PackedImages images) : ImageDomains
+    private sealed class Domains(PackedImages images)
+        : ImageDomains(images.Request.Name, images.Request.Channels, images.Request.ImageSize, images.Facts.Sha256)
     {
         private readonly int[][] _samples = [Find(images.Index.Rows, label: 0), Find(images.Index.Rows, label: 1)];
-
-        public override string Name => images.Request.Name;
 
         public override int CountA => _samples[0].Length;
 
         public override int CountB => _samples[1].Length;
 
         public override IReadOnlyList<string> DomainNames => images.Index.Description.Names;
-
-        public override int Channels => images.Request.Channels;
-
-        public override ImageSize ImageSize => images.Request.ImageSize;
-
-        public override string Sha256 => images.Facts.Sha256;
 
         private protected override PackedImages Packed => images;
 

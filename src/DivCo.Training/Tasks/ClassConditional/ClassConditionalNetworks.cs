@@ -73,7 +73,7 @@ internal sealed class ClassConditionalNetworks : IDisposable
     public ClassConditionalNetworks(
         TrainingConfig config,
         DiversityTerms terms,
-        IConditionedImages dataset,
+        ConditionedImages dataset,
         ComputeDevice device,
         ScalarType type
     )

@@ -16,7 +16,7 @@ namespace DivCo.Training.Tasks.ClassConditional;
 internal sealed class ClassConditionalTask : GanTask
 {
     private readonly TrainingConfig _config;
-    private readonly IConditionedImages _dataset;
+    private readonly ConditionedImages _dataset;
     private readonly ClassConditionalNetworks _networks;
     private readonly ShardedSampler _sampler;
     private readonly DiversityTerms _terms;
@@ -29,7 +29,7 @@ internal sealed class ClassConditionalTask : GanTask
     /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
     public ClassConditionalTask(
         TrainingConfig config,
-        IConditionedImages dataset,
+        ConditionedImages dataset,
         ComputeDevice device,
         ScalarType? type = null
     )

@@ -68,7 +68,7 @@ internal sealed class PairedTask : GanTask
     public static Tensor ConditionImage(ImagePairs pairs, int condition, ComputeDevice device)
     {
         var input = new HostTensor<float>(pairs.ImageSize.Shape(pairs.InputChannels));
-        ((IConditionedImages)pairs).CopyCondition(condition, input.Values);
+        pairs.CopyCondition(condition, input.Values);
         return device.Upload(input);
     }
 

@@ -48,7 +48,7 @@ internal static class Imitations
                 right(condition < domains.CountA ? 0 : domains.CountA, 0, chw),
             Imitation.Collapsed => (condition, _, chw) => right(condition, 0, chw),
             Imitation.Noise => CopyNoise,
-            _ => (condition, _, chw) => CopyInput(dataset, condition, chw),
+            _ => (condition, _, chw) => dataset.CopyCondition(condition, chw),
         };
     }
 
@@ -75,22 +75,6 @@ internal static class Imitations
         for (var i = 0; i < chw.Length; i++)
         {
             chw[i] = (float)((2 * noise[i]) - 1);
-        }
-    }
-
-    private static void CopyInput(Dataset dataset, int condition, Span<float> chw)
-    {
-        if (dataset is not ImageDomains domains)
-        {
-            ((IConditionedImages)dataset).CopyCondition(condition, chw);
-        }
-        else if (condition < domains.CountA)
-        {
-            domains.CopyA(condition, Augmentation.None, chw);
-        }
-        else
-        {
-            domains.CopyB(condition - domains.CountA, Augmentation.None, chw);
         }
     }
 

@@ -1,4 +1,3 @@
-using DivCo.Protocol;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
@@ -6,26 +5,19 @@ namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 /// <summary>
 /// Two domains made from the synthetic data set: discs (A) and rings (B), each in eight positions. The correct translation keeps the position.
 /// </summary>
-internal sealed class ModeDomains(Split split, int countA, int countB) : ImageDomains
+internal sealed class ModeDomains(Split split, int countA, int countB)
+    : ImageDomains("discs-to-rings", 1, 32, $"{Modes.Create(32, 1, split).Sha256[..40]}{countA:x12}{countB:x12}")
 {
     private const int Disc = 0;
     private const int Ring = 3;
 
     private readonly Modes _images = Modes.Create(32, 1, split);
 
-    public override string Name => "discs-to-rings";
-
     public override int CountA => countA;
 
     public override int CountB => countB;
 
     public override IReadOnlyList<string> DomainNames { get; } = ["discs", "rings"];
-
-    public override int Channels => 1;
-
-    public override ImageSize ImageSize => 32;
-
-    public override string Sha256 => $"{_images.Sha256[..40]}{countA:x12}{countB:x12}";
 
     /// <summary>Copies a correct translation of an image. The latent determines the noise in the translation.</summary>
     public void CopyTranslation(int condition, int latent, Span<float> chw)

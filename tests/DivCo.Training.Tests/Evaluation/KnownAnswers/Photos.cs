@@ -85,17 +85,9 @@ internal sealed class Photos
             (int)(new PhiloxStream(1, StreamPurpose.SyntheticData).Bits(0, (uint)seed, 0, 0) >> 33);
     }
 
-    private sealed class Labelled(Photos photos) : LabelledImages
+    private sealed class Labelled(Photos photos) : LabelledImages("photos", photos._channels, photos._size, sha256: "")
     {
-        public override string Name => "photos";
-
         public override int Count => 2 * photos._count;
-
-        public override int Channels => photos._channels;
-
-        public override ImageSize ImageSize => photos._size;
-
-        public override string Sha256 => "";
 
         public override IReadOnlyList<string> ClassNames => ["temple", "flower"];
 
@@ -105,19 +97,11 @@ internal sealed class Photos
             photos.Copy(index % 2, index, variant: 0, chw);
     }
 
-    private sealed class Paired(Photos photos) : ImagePairs
+    private sealed class Paired(Photos photos) : ImagePairs("photos", photos._channels, photos._size, sha256: "")
     {
-        public override string Name => "photos";
-
         public override int Count => 2 * photos._count;
 
-        public override int Channels => photos._channels;
-
         public override int InputChannels => 1;
-
-        public override ImageSize ImageSize => photos._size;
-
-        public override string Sha256 => "";
 
         private protected override void Copy(
             int index,
@@ -127,19 +111,11 @@ internal sealed class Photos
         ) => photos.Copy(index % 2, index, variant: 0, target);
     }
 
-    private sealed class TwoDomains(Photos photos) : ImageDomains
+    private sealed class TwoDomains(Photos photos) : ImageDomains("photos", photos._channels, photos._size, sha256: "")
     {
-        public override string Name => "photos";
-
         public override int CountA => photos._count;
 
         public override int CountB => photos._count;
-
-        public override int Channels => photos._channels;
-
-        public override ImageSize ImageSize => photos._size;
-
-        public override string Sha256 => "";
 
         public override IReadOnlyList<string> DomainNames => ["temple", "flower"];
 

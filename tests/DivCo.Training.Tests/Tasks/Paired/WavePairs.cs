@@ -4,19 +4,12 @@ using DivCo.Training.Data;
 namespace DivCo.Training.Tests.Tasks.Paired;
 
 /// <summary>Forty pairs of images made of waves, in memory, with any number of channels. The default size is 32 x 32.</summary>
-internal sealed class WavePairs(int inputChannels, int channels, ImageSize? size = null) : ImagePairs
+internal sealed class WavePairs(int inputChannels, int channels, ImageSize? size = null)
+    : ImagePairs("waves", channels, size ?? 32, "waves")
 {
-    public override string Name => "waves";
-
     public override int Count => 40;
 
-    public override int Channels => channels;
-
     public override int InputChannels => inputChannels;
-
-    public override ImageSize ImageSize => size ?? 32;
-
-    public override string Sha256 => "waves";
 
     private protected override void Copy(int index, Augmentation augmentation, Span<float> input, Span<float> target)
     {

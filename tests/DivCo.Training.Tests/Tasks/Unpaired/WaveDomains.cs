@@ -4,21 +4,14 @@ using DivCo.Training.Data;
 namespace DivCo.Training.Tests.Tasks.Unpaired;
 
 /// <summary>Two domains of wave images, one larger than the other. All images differ, and mirroring changes each of them.</summary>
-internal sealed class WaveDomains(int channels = 1, ImageSize? size = null) : ImageDomains
+internal sealed class WaveDomains(int channels = 1, ImageSize? size = null)
+    : ImageDomains("waves", channels, size ?? 32, new('0', 64))
 {
-    public override string Name => "waves";
-
     public override int CountA => 24;
 
     public override int CountB => 40;
 
     public override IReadOnlyList<string> DomainNames { get; } = ["slow", "fast"];
-
-    public override int Channels => channels;
-
-    public override ImageSize ImageSize => size ?? 32;
-
-    public override string Sha256 => new('0', 64);
 
     private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw)
     {
