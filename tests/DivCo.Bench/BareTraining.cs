@@ -66,7 +66,7 @@ internal sealed class BareTraining : IDisposable
                 slice => slice.Key,
                 slice =>
                     LossGradient.Compute(cat([.. slice.Select(shard => outputs[shard].Rows!.detach())], 0), leaf =>
-                        [update.SliceTerm(statistics, leaf.to(float64))!]
+                        [update.SliceTerm(leaf.to(float64))!]
                     )
             );
 

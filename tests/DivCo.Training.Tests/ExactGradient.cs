@@ -30,9 +30,7 @@ internal static class ExactGradient
                 var slice = shards.Where(other => task.Grid.SliceOf(other) == task.Grid.SliceOf(shard)).ToArray();
                 Assert.Equal(rows.NumberOfElements, update.RowsLength(shard));
                 var whole = LossGradient
-                    .Compute(cat([.. slice.Select(other => outputs[other].Rows!)]), leaf =>
-                        [update.SliceTerm(statistics.detach(), leaf)!]
-                    )
+                    .Compute(cat([.. slice.Select(other => outputs[other].Rows!)]), leaf => [update.SliceTerm(leaf)!])
                     .Gradient!;
                 given.Add(rows);
                 gradients.Add(

@@ -1,4 +1,4 @@
-using DivCo.Collectives.Shards;
+using DivCo.Training.Data;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -16,10 +16,14 @@ internal sealed class OverlappingUpdates : GanTask
         Limit = 1;
 
     public OverlappingUpdates()
-        : base(ComputeDevice.Cpu)
+        : base(
+            TestTrials.Config().With(Tests.Terms.None),
+            LabelledImages.WithoutImages(new string[23], 1, 32),
+            ComputeDevice.Cpu
+        )
     {
-        A = new FlatTensors(new TensorLayout([new TensorSpec("a", [1], InitialValue.Constant(0))]), ComputeDevice.Cpu);
-        B = new FlatTensors(new TensorLayout([new TensorSpec("b", [1], InitialValue.Constant(0))]), ComputeDevice.Cpu);
+        A = Allocate(new TensorLayout([new TensorSpec("a", [1], InitialValue.Constant(0))]));
+        B = Allocate(new TensorLayout([new TensorSpec("b", [1], InitialValue.Constant(0))]));
         Updates = [new Linear([A], A, B), new Linear([A, B], A, B), new Linear([B], A, B, Scale, Limit)];
     }
 
@@ -27,35 +31,12 @@ internal sealed class OverlappingUpdates : GanTask
 
     public FlatTensors B { get; }
 
-    public override ShardGrid Grid { get; } = new(1, 1);
-
-    public override IReadOnlyList<GanUpdate> Updates { get; }
-
-    public override IReadOnlyList<FlatTensors> State => [A, B];
-
-    public override int Conditions => 23;
-
-    public override int LatentDim => 1;
-
-    public override void Begin(int step) => Inputs.Begin(step);
-
-    public override int KindOf(int step) => 0;
-
-    public override void Release(int shard) { }
-
-    public override Tensor Generate(
+    protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
         int condition,
         Tensor latents,
-        Tensor? input = null
+        Tensor input
     ) => throw new NotSupportedException();
-
-    public override void Dispose()
-    {
-        Inputs.Dispose();
-        A.Dispose();
-        B.Dispose();
-    }
 
     private sealed class Linear(
         IReadOnlyList<FlatTensors> trained,

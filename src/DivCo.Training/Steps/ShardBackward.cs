@@ -12,8 +12,8 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayo
 {
     /// <summary>Returns the contrastive term of one slice of the batch, and its gradient with respect to the slice's feature vectors.</summary>
     /// <param name="rows">The feature vectors of all shards of the slice.</param>
-    public LossGradient SliceLoss(Tensor statistics, Tensor rows) =>
-        LossGradient.Compute(rows, leaf => [update.SliceTerm(statistics, leaf.to(float64))!]);
+    public LossGradient SliceLoss(Tensor rows) =>
+        LossGradient.Compute(rows, leaf => [update.SliceTerm(leaf.to(float64))!]);
 
     /// <param name="output">The result of the shard's forward pass, with its autograd graph.</param>
     /// <param name="slice">The result of <see cref="SliceLoss"/> for the shard's slice. Null if the shard has no feature vectors.</param>

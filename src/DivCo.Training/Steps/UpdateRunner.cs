@@ -61,7 +61,7 @@ internal sealed class UpdateRunner : IDisposable
         // 2. Backward passes: compute each shard's gradient, and add up those of this rank.
         var global = outputs.Count == 0 ? null : LossGradient.Compute(statistics, update.GlobalTerms);
         var slices = GatherRows(update, outputs, exchange)
-            .ToDictionary(slice => slice.Key, slice => backward.SliceLoss(statistics, slice.Value));
+            .ToDictionary(slice => slice.Key, slice => backward.SliceLoss(slice.Value));
         _gradient.Begin(layout.Length);
         foreach (var shard in _own)
         {

@@ -25,7 +25,13 @@ internal static class GaussianPrior
 {
     private static readonly Scalar One = 1.ToScalar();
     private static readonly Scalar Two = 2.ToScalar();
+    private static readonly Scalar Half = 0.5.ToScalar();
     private static readonly Scalar MinusHalf = (-0.5).ToScalar();
+
+    /// <summary>Draws latents from an encoder's distributions: mean + noise * standard deviation.</summary>
+    /// <param name="noise">Standard normal noise, [rows, latent dim].</param>
+    public static Tensor Sample(Tensor mean, Tensor logVariance, Tensor noise) =>
+        Layers.Add(mean, noise * logVariance.mul(Half).exp());
 
     /// <summary>
     /// Returns the Kullback-Leibler divergence of N(mean, exp(log variance)) from N(0, I): -1/2 (1 + log variance - mean^2 - exp(log variance)),

@@ -1,5 +1,7 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -7,43 +9,129 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tasks;
 
 /// <summary>
-/// Base class of all training tasks. Every task generates images for given conditions, such as class labels. A task defines its networks, the
-/// division of a batch into shards, and the updates of a training step, such as one update of the discriminator and one of the generator.
+/// Base class of all training tasks. Every task generates images for given conditions, such as class labels. A task defines its networks and the
+/// updates of a training step, such as one update of the discriminator and one of the generator. This class owns their tensors, divides a batch
+/// into shards, and draws the shards' random numbers.
 /// </summary>
-/// <param name="device">Device that holds all tensors of the task.</param>
-internal abstract class GanTask(ComputeDevice device) : IDisposable
+internal abstract class GanTask : IDisposable
 {
     /// <summary>The largest number of rows in a sample picture.</summary>
     public const int LargestPicture = 10;
 
     private static readonly Scalar _darkest = (-1).ToScalar();
 
-    public ComputeDevice Device => device;
+    private readonly List<FlatTensors> _state = [];
+    private readonly List<IDisposable> _owned = [];
+    private readonly Dictionary<(int? Shard, object Name), IDisposable> _cached = [];
 
-    public abstract ShardGrid Grid { get; }
+    /// <param name="device">Device that holds all tensors of the task.</param>
+    /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
+    protected GanTask(TrainingConfig config, Dataset dataset, ComputeDevice device, ScalarType? type = null)
+    {
+        (Config, Dataset, Device, Type) = (config, dataset, device, type ?? float32);
+        Grid = new ShardGrid(config.DataShards, config.NegativeShards);
+        Inputs = Own(new InputFeed(device));
+        Terms = Own(new DiversityTerms(config));
+        Adversarial = new AdversarialLoss(config.Adversarial);
+        Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, Terms.SecondCode);
+    }
+
+    public TrainingConfig Config { get; }
+
+    public Dataset Dataset { get; }
+
+    public ComputeDevice Device { get; }
+
+    public ScalarType Type { get; }
+
+    public ShardGrid Grid { get; }
 
     /// <summary>Images, labels and noise for the shards of a step.</summary>
-    public InputFeed Inputs { get; } = new(device);
+    public InputFeed Inputs { get; }
+
+    public DiversityTerms Terms { get; }
+
+    public AdversarialLoss Adversarial { get; }
+
+    public ShardLatents Latents { get; protected init; }
 
     /// <summary>The updates of a step, in the order in which they run.</summary>
-    public abstract IReadOnlyList<GanUpdate> Updates { get; }
+    public IReadOnlyList<GanUpdate> Updates { get; protected init; } = [];
 
     /// <summary>All tensors that the task's results depend on: trained parameters, running statistics, and weights that are never trained.</summary>
-    public abstract IReadOnlyList<FlatTensors> State { get; }
+    public IReadOnlyList<FlatTensors> State => _state;
 
     /// <summary>The tensors of <see cref="State"/> that are needed to generate images. Training can keep a running average of them.</summary>
-    public virtual IReadOnlyList<FlatTensors> Generating => [];
+    public IReadOnlyList<FlatTensors> Generating { get; protected init; } = [];
+
+    /// <summary>Number of conditions for which <see cref="Generate"/> can generate images.</summary>
+    public int Conditions => Dataset.Conditions;
+
+    /// <summary>True if conditions are vectors of attributes. Pictures then use the same latents for all, to show what the attributes change.</summary>
+    public bool HasAttributes => Dataset is LabelledImages { Vectors: not null };
+
+    /// <summary>
+    /// The conditions shown in a sample picture, one for each row. If there are more than ten conditions, ten are selected at equal distances. Two
+    /// domains get half of the rows each, regardless of their sizes. Of vectors of attributes, pictures show the most common ones.
+    /// </summary>
+    public IReadOnlyList<int> PictureConditions =>
+        Dataset switch
+        {
+            ImageDomains domains =>
+            [
+                .. EvenlySpread(domains.CountA, LargestPicture / 2),
+                .. EvenlySpread(domains.CountB, LargestPicture / 2).Select(image => domains.CountA + image),
+            ],
+            _ when HasAttributes => [.. Enumerable.Range(0, Math.Min(Conditions, LargestPicture))],
+            _ => [.. EvenlySpread(Conditions, LargestPicture)],
+        };
+
+    public int LatentDim => Config.Model.LatentDim;
+
+    /// <summary>The heights and widths of inputs that suit the generator. Null if it only takes the size of the training.</summary>
+    public virtual (int Least, int Multiple)? InputSides => null;
+
+    /// <summary>Adds tensors to <see cref="State"/>, with all elements zero. Only for the constructors of a task and its networks.</summary>
+    public FlatTensors Allocate(TensorLayout layout)
+    {
+        _state.Add(Own(new FlatTensors(layout, Device, Type)));
+        return _state[^1];
+    }
+
+    /// <inheritdoc cref="Allocate"/>
+    /// <returns>Null if there is no layout, or if it's empty.</returns>
+    public FlatTensors? AllocateIfAny(TensorLayout? layout) => layout is { Length: > 0 } ? Allocate(layout) : null;
+
+    /// <summary>Opens the user's losses.</summary>
+    /// <inheritdoc cref="LossInputs.Describe" path="/param"/>
+    public ExportedLoss[] OpenLosses(IEnumerable<long[]>? outputs = null)
+    {
+        var shapes = LossInputs.Describe(Config, Dataset.ConditionShape, outputs);
+        return [.. Config.Losses.Select(loss => Own(ExportedLoss.Open(loss, shapes, Device)))];
+    }
+
+    /// <summary>Returns an object, and disposes it with the task.</summary>
+    public T Own<T>(T owned)
+        where T : IDisposable
+    {
+        _owned.Add(owned);
+        return owned;
+    }
 
     /// <summary>
     /// Starts a step: the other methods now use the images and latents of this step. Discards everything cached in the previous step.
     /// </summary>
-    public abstract void Begin(int step);
+    public void Begin(int step)
+    {
+        Discard(_ => true);
+        Inputs.Begin(step);
+    }
 
     /// <summary>
     /// Returns a number that is the same for steps that launch the same kernels with the same arguments, so that they can share a CUDA graph.
     /// Everything else that depends on the step must come from <see cref="Inputs"/>, as a tensor.
     /// </summary>
-    public abstract int KindOf(int step);
+    public int KindOf(int step) => Latents.ContrastedAt(step);
 
     /// <summary>
     /// Returns a function that does part of a later update's work for a shard in advance, and caches the result. The function can run while the ranks
@@ -52,27 +140,82 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// </summary>
     public virtual Action? Preparation(int shard) => null;
 
+    /// <summary>Returns a value that several updates of a step share. The first call in a step creates it.</summary>
+    /// <param name="shard">The shard whose <see cref="Release"/> discards the value. Null to keep it until the next step.</param>
+    public T Cache<T>(int? shard, object name, Func<T> create)
+        where T : IDisposable
+    {
+        if (!_cached.TryGetValue((shard, name), out var value))
+        {
+            value = _cached[(shard, name)] = create();
+        }
+
+        return (T)value;
+    }
+
     /// <summary>Discards the values that are cached for a shard between updates. They are computed again on demand.</summary>
-    public abstract void Release(int shard);
+    public void Release(int shard) => Discard(owner => owner == shard);
 
-    /// <summary>Number of conditions for which <see cref="Generate"/> can generate images.</summary>
-    public abstract int Conditions { get; }
+    /// <summary>Returns the order of a shard's latents in this step.</summary>
+    public LatentRows RowsOf(int shard) => Latents.RowsAt(Inputs.Step, shard);
 
-    /// <summary>
-    /// The conditions shown in a sample picture, one for each row. If there are more than ten conditions, ten are selected at equal distances.
-    /// </summary>
-    public virtual IReadOnlyList<int> PictureConditions => [.. EvenlySpread(Conditions, LargestPicture)];
+    /// <summary>Returns the latents of a shard in this step, [rows, latent dim].</summary>
+    public Tensor DrawLatents(ShardLatents latents, int shard) =>
+        DrawInput((latents, shard), step => latents.Draw(latents.RowsAt(step, shard), step, shard).Tensor);
+
+    /// <summary>Returns standard normal noise for each sample of a slice in this step, [samples, .. shape].</summary>
+    /// <param name="index">Distinguishes the draws of one purpose within a step.</param>
+    public Tensor DrawNoise(StreamPurpose purpose, int slice, int index, params long[] shape) =>
+        DrawInput((purpose, slice, index), step =>
+        {
+            var (noise, samples) = (new HostTensor<float>([Latents.Samples, .. shape]), Latents.Samples);
+            var (stream, length) = (new PhiloxStream(Config.Seed, purpose), noise.Values.Length / samples);
+            for (var i = 0; i < samples; i++)
+            {
+                var values = noise.Values.Slice(i * length, length);
+                LatentAugmentation.DrawNormals(stream, step, (slice * samples) + i, index, values);
+            }
+
+            return noise.Tensor;
+        });
+
+    /// <summary>Returns a single input of this step, in the type of the task.</summary>
+    /// <inheritdoc cref="InputFeed.GetOrCreate" path="/param"/>
+    public Tensor DrawInput(object name, Func<int, Tensor> fill) =>
+        Inputs.GetOrCreate(name, step => [fill(step)])[0].to(Type);
+
+    /// <summary>Returns the dropout masks and the noise for one call of an exported network by a shard, one tensor for each layer.</summary>
+    /// <param name="name">Identifies the call among the step's <see cref="Inputs"/>.</param>
+    /// <param name="time">Converts a step to the number of the call's batch since the start of the trial.</param>
+    /// <returns>Null if there are no layers.</returns>
+    public Tensor[]? DrawMasks(
+        object name,
+        IReadOnlyList<RandomLayer> layers,
+        StreamPurpose call,
+        int shard,
+        Func<int, int> time
+    )
+    {
+        return layers.Count == 0 ? null : Inputs.GetOrCreate(name, Draw);
+
+        Tensor[] Draw(int step)
+        {
+            SampleRow[] rows = [.. Latents.SamplesOf(Latents.RowsAt(step, shard), shard).Where(IsInCall)];
+            return [.. layers.Select((layer, number) => layer.Draw(new(Config.Seed, call), number, time(step), rows))];
+        }
+
+        bool IsInCall(SampleRow row) =>
+            call is StreamPurpose.GeneratorDropout or StreamPurpose.JudgementDropout
+            || row.Number == SampleRow.Query
+            || (row.Number == SampleRow.SecondCode && call == StreamPurpose.FakeDropout && Config.ExtraCode);
+    }
 
     /// <summary>Returns a condition as an image, [input channels, H, W] in [-1, 1]. Null if conditions aren't images.</summary>
-    public virtual Tensor? ConditionImage(int condition) => null;
-
-    /// <summary>True if conditions are vectors of attributes. Pictures then use the same latents for all, to show what the attributes change.</summary>
-    public virtual bool HasAttributes => false;
-
-    public abstract int LatentDim { get; }
+    public Tensor? ConditionImage(int condition) => Dataset is LabelledImages ? null : UploadCondition(condition);
 
     /// <summary>
-    /// Generates an image of one condition for each latent. Uses evaluation mode (with running statistics), and creates no autograd graph.
+    /// Generates an image of one condition for each latent. Uses evaluation mode (with running statistics), and creates no autograd graph. Large
+    /// images take several calls. If latents have no elements, all images are equal, so only one is generated.
     /// </summary>
     /// <param name="state">
     /// <see cref="State"/>, or a copy of it with the same layouts. The method reads no other tensors, so a copy can be evaluated while training
@@ -81,45 +224,69 @@ internal abstract class GanTask(ComputeDevice device) : IDisposable
     /// <param name="latents">[latents, latent dim], in host memory.</param>
     /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="InputSides"/> for its size.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
-    public abstract Tensor Generate(
-        IReadOnlyList<FlatTensors> state,
-        int condition,
-        Tensor latents,
-        Tensor? input = null
-    );
+    public Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor? input = null)
+    {
+        using var _ = no_grad();
+        using var scope = NewDisposeScope();
+        var given = input ?? UploadCondition(condition).unsqueeze(0);
+        var (rows, perCall) = (latents.shape[0], Config.Model.CountRowsPerCall((int)latents.shape[0]));
+        if (latents.shape[1] == 0)
+        {
+            return LatentRows.Repeat(Call(latents.narrow(0, 0, 1)), rows).MoveToOuterDisposeScope();
+        }
 
-    /// <summary>The heights and widths of inputs that suit the generator. Null if it only takes the size of the training.</summary>
-    public virtual (int Least, int Multiple)? InputSides => null;
+        var images = perCall == rows ? Call(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
+        return images.MoveToOuterDisposeScope();
+
+        // A generator with a linear output may leave [-1, 1].
+        Tensor Call(Tensor part)
+        {
+            using var scope = NewDisposeScope();
+            return CallGenerator(state, condition, part, given).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
+        }
+    }
 
     /// <summary>Returns the latent that gives a condition's images the look of an image. Null if the task has no encoder for that.</summary>
     /// <param name="image">[1, C, H, W], in the size of the training.</param>
     /// <returns>[1, latent dim].</returns>
     public virtual Tensor? EncodeStyle(int condition, Tensor image) => null;
 
-    public abstract void Dispose();
-
-    /// <summary>
-    /// Returns an image for each latent. Large images take several calls. If latents have no elements, all images are equal, so only one is generated.
-    /// A generator with a linear output may leave [-1, 1], so the images are clamped.
-    /// </summary>
-    protected static Tensor GenerateInCalls(ModelConfig model, Tensor latents, Func<Tensor, Tensor> generate)
+    public void Dispose()
     {
-        var (rows, perCall) = (latents.shape[0], model.CountRowsPerCall((int)latents.shape[0]));
-        if (latents.shape[1] == 0)
-        {
-            return LatentRows.Repeat(Call(latents.narrow(0, 0, 1)), rows);
-        }
-
-        return perCall == rows ? Call(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
-
-        Tensor Call(Tensor part)
-        {
-            using var scope = NewDisposeScope();
-            return generate(part).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
-        }
+        Discard(_ => true);
+        _owned.ForEach(owned => owned.Dispose());
     }
 
+    /// <summary>Calls the generator once, in evaluation mode.</summary>
+    /// <inheritdoc cref="Generate" path="/param"/>
+    protected abstract Tensor CallGenerator(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor input
+    );
+
+    /// <summary>Returns the tensors of a layout, in <see cref="State"/> or a copy of it. Null if the layout is empty.</summary>
+    protected static FlatTensors? Find(IReadOnlyList<FlatTensors> state, TensorLayout layout) =>
+        state.SingleOrDefault(tensors => tensors.Layout == layout);
+
     /// <summary>Selects up to <paramref name="most"/> of <paramref name="count"/> conditions at equal distances, starting with the first.</summary>
-    protected static IEnumerable<int> EvenlySpread(int count, int most) =>
+    private static IEnumerable<int> EvenlySpread(int count, int most) =>
         Enumerable.Range(0, Math.Min(count, most)).Select(row => (int)((long)row * count / Math.Min(count, most)));
+
+    private Tensor UploadCondition(int condition)
+    {
+        var values = new HostTensor<float>(Dataset.ConditionShape);
+        Dataset.CopyCondition(condition, values.Values);
+        return Device.Upload(values);
+    }
+
+    private void Discard(Func<int?, bool> isOfShard)
+    {
+        foreach (var (key, value) in _cached.Where(entry => isOfShard(entry.Key.Shard)).ToArray())
+        {
+            _cached.Remove(key);
+            value.Dispose();
+        }
+    }
 }

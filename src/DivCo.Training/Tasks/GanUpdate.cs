@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -35,10 +36,10 @@ internal abstract class GanUpdate
     public abstract int StatisticsLength { get; }
 
     /// <summary>
-    /// Returns true if the shard takes part in the update. By default, only one shard of each slice takes part: the shard with the queries. The other
-    /// shards hold only negatives for the contrastive term.
+    /// Returns true if the shard takes part in the update. Without the contrastive term, only one shard of each slice takes part: the
+    /// shard with the queries. The other shards hold only negatives.
     /// </summary>
-    public virtual bool Includes(ShardGrid grid, int shard) => grid.NegativeOf(shard) == 0;
+    public bool Includes(ShardGrid grid, int shard) => HasSliceTerm || grid.NegativeOf(shard) == 0;
 
     /// <summary>Returns the number of elements in <see cref="ShardOutput.Rows"/> in this step. 0 if the loss doesn't compare feature vectors.</summary>
     public virtual int RowsLength(int shard) => 0;
@@ -53,11 +54,8 @@ internal abstract class GanUpdate
     /// <summary>
     /// Returns the contrastive term for one slice of the batch. The terms of all slices are added. Null if the loss has no contrastive term.
     /// </summary>
-    /// <param name="statistics">
-    /// The sum of the statistics of all shards. The contrastive term needs only the number of queries from them, so it gives them no gradient.
-    /// </param>
     /// <param name="rows">Feature vectors of all shards of the slice, in the order of the shards, float64.</param>
-    public virtual LossTerm? SliceTerm(Tensor statistics, Tensor rows) => null;
+    public virtual LossTerm? SliceTerm(Tensor rows) => null;
 
     /// <summary>The contrastive term. Null if the loss has none.</summary>
     public virtual ContrastiveLoss? Contrast => null;
@@ -71,6 +69,30 @@ internal abstract class GanUpdate
 
     /// <summary>True if the loss has the contrastive term, which is computed separately for each slice of the batch.</summary>
     public bool HasSliceTerm => Contrast is not null;
+}
+
+/// <summary>The update whose loss has the trial's diversity terms, with the contrastive term if the trial uses it.</summary>
+/// <param name="directions">Number of images for each latent: 2 if the task translates in both directions, and adds the terms of both.</param>
+internal abstract class ContrastiveUpdate(GanTask task, int directions = 1) : GanUpdate
+{
+    public sealed override ContrastiveLoss? Contrast => task.Terms.Contrast;
+
+    public sealed override double ContrastShare => task.Latents.ContrastShareAt(task.Inputs.Step);
+
+    protected GanTask Task => task;
+
+    protected TrainingConfig Config => task.Config;
+
+    /// <summary>F: number of features of an image.</summary>
+    protected abstract int FeatureLength { get; }
+
+    public sealed override int RowsLength(int shard) => directions * task.RowsOf(shard).ContrastCount * FeatureLength;
+
+    public sealed override LossTerm? SliceTerm(Tensor rows) =>
+        Contrast?.CreateTerm(rows, queries: Layers.Number(rows, Config.BatchSize));
+
+    /// <summary>Scales feature vectors to unit length, if the trial asks for that.</summary>
+    protected Tensor Normalize(Tensor features) => Config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
 }
 
 /// <summary>The output of one shard for one update. The loss is computed only from these values.</summary>

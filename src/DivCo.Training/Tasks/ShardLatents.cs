@@ -20,13 +20,17 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
     /// <summary>Number of samples in a slice. The batch is divided into <c>shards.data</c> slices of equal size.</summary>
     public int Samples { get; } = config.BatchSize / grid.Data;
 
-    /// <summary>Returns true if the shard holds the queries of its slice. The same shard computes all per-sample loss terms.</summary>
-    public bool HoldsQueries(int shard) => grid.NegativeOf(shard) == 0;
+    /// <summary>Returns the position of a shard's first sample in the global batch.</summary>
+    public int FirstOf(int shard) => grid.SliceOf(shard) * Samples;
+
+    /// <summary>Returns the source of only those latents whose images discriminators see: the queries, and perhaps the second codes.</summary>
+    public ShardLatents OnlyJudged() =>
+        new(config, grid, contrasts: false, secondCode == SecondCode.Judged ? secondCode : SecondCode.None);
 
     /// <summary>Returns which latents a shard has in one step, and their order.</summary>
     public LatentRows RowsAt(int step, int shard)
     {
-        var holdsQueries = HoldsQueries(shard);
+        var holdsQueries = grid.NegativeOf(shard) == 0;
         return new(Samples, ContrastedAt(step), _negatives, holdsQueries, holdsQueries ? secondCode : SecondCode.None);
     }
 
@@ -42,7 +46,7 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
         Span<float> query = stackalloc float[_dim];
         for (var i = 0; i < Samples; i++)
         {
-            var sample = (grid.SliceOf(shard) * Samples) + i;
+            var sample = FirstOf(shard) + i;
             _augmentation.DrawQuery(time, sample, query);
             if (rows.HoldsQueries)
             {
@@ -88,7 +92,6 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
     /// </summary>
     public IReadOnlyList<SampleRow> SamplesOf(LatentRows rows, int shard)
     {
-        var first = grid.SliceOf(shard) * Samples;
         List<SampleRow> all = [];
         if (rows.HoldsQueries)
         {
@@ -109,7 +112,7 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
         return all;
 
         void Add(int count, int number) =>
-            all.AddRange(Enumerable.Range(first, count).Select(sample => new SampleRow(sample, number)));
+            all.AddRange(Enumerable.Range(FirstOf(shard), count).Select(sample => new SampleRow(sample, number)));
     }
 
     /// <summary>Returns how many samples of each slice have a positive and negatives in a step. They are the first samples of the slice.</summary>
@@ -159,7 +162,7 @@ internal readonly record struct SampleRow(int Sample, int Number)
 /// <param name="Samples">Number of samples in the slice of the batch.</param>
 /// <param name="Contrasted">Number of samples that have a positive and negatives. They are the first samples of the slice.</param>
 /// <param name="Negatives">Number of negatives in this shard for each sample that has a positive.</param>
-/// <param name="HoldsQueries">True if the shard holds queries and positives.</param>
+/// <param name="HoldsQueries">True if the shard holds queries and positives. The same shard computes all per-sample loss terms.</param>
 internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bool HoldsQueries, SecondCode Second)
 {
     public bool HasSecondCodes => Second != SecondCode.None;

@@ -1,6 +1,5 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Collectives.Shards;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
 using DivCo.Training.Tests.Checkpoints;
@@ -223,40 +222,18 @@ public sealed class StepGraphTests : NullGpuTest
 
         /// <param name="isFrozen">True to pass the slope as an argument of a kernel, which is a bug. False to pass it as an input.</param>
         public LateSlope(ComputeDevice device, bool isFrozen)
-            : base(device)
+            : base(TestTrials.Config(dataShards: 2).With(Tests.Terms.None), TestTrials.Modes, device)
         {
-            State = [new FlatTensors(new TensorLayout([new TensorSpec("w", [1], InitialValue.Constant(0))]), device)];
+            Allocate(new TensorLayout([new TensorSpec("w", [1], InitialValue.Constant(0))]));
             Updates = [new Linear(this, isFrozen)];
         }
 
-        public override ShardGrid Grid => new(2, 1);
-
-        public override IReadOnlyList<GanUpdate> Updates { get; }
-
-        public override IReadOnlyList<FlatTensors> State { get; }
-
-        public override int Conditions => 1;
-
-        public override int LatentDim => 1;
-
-        public override void Begin(int step) => Inputs.Begin(step);
-
-        public override int KindOf(int step) => 0;
-
-        public override void Release(int shard) { }
-
-        public override Tensor Generate(
+        protected override Tensor CallGenerator(
             IReadOnlyList<FlatTensors> state,
             int condition,
             Tensor latents,
-            Tensor? input = null
+            Tensor input
         ) => throw new NotSupportedException();
-
-        public override void Dispose()
-        {
-            Inputs.Dispose();
-            State[0].Dispose();
-        }
 
         private sealed class Linear(LateSlope task, bool isFrozen) : GanUpdate
         {

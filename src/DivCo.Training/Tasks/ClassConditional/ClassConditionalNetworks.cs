@@ -1,5 +1,3 @@
-using DivCo.Training.Config;
-using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -67,34 +65,25 @@ internal sealed record DiscriminatorOutput(Tensor? Trunk, Func<Func<Tensor, Tens
 internal sealed record Judgement(IReadOnlyList<Tensor> Logits, Tensor? Trunk, IEnumerable<Tensor> Outputs);
 
 /// <summary>The networks of the class-conditional task and their tensors.</summary>
-internal sealed class ClassConditionalNetworks : IDisposable
+internal sealed class ClassConditionalNetworks
 {
-    /// <param name="type">The type of all tensors: float32 for training, float64 to check arithmetic.</param>
-    public ClassConditionalNetworks(
-        TrainingConfig config,
-        DiversityTerms terms,
-        ConditionedImages dataset,
-        ComputeDevice device,
-        ScalarType type
-    )
+    public ClassConditionalNetworks(GanTask task)
     {
-        (Device, Type) = (device, type);
-        var model = config.Model;
+        var (model, condition, device) = (task.Config.Model, task.Dataset.ConditionShape, task.Device);
         Generator = model.Generator is { } generator
-            ? new ExportedGenerator(generator, model, dataset.ConditionShape, device)
-            : new Generator(model, (int)dataset.ConditionShape[0]);
+            ? new ExportedGenerator(generator, model, condition, device)
+            : new Generator(model, (int)condition[0]);
         Discriminator = model.Discriminator is { } discriminator
             ? new ExportedDiscriminator(
                 discriminator,
                 model,
-                dataset.ConditionShape,
+                condition,
                 device,
-                config.HasPenalty
-            ).RequireFeatures(terms.NeedsTrunk(model))
-            : new Discriminator(model, (int)dataset.ConditionShape[0]);
-        var shapes = LossInputs.Describe(config, dataset.ConditionShape, Discriminator.OutputShapes);
-        Losses = [.. config.Losses.Select(loss => ExportedLoss.Open(loss, shapes, device))];
-        if (dataset is LabelledImages { Vectors: not null })
+                task.Config.HasPenalty
+            ).RequireFeatures(task.Terms.NeedsTrunk(model))
+            : new Discriminator(model, (int)condition[0]);
+        Losses = task.OpenLosses(Discriminator.OutputShapes);
+        if (task.HasAttributes)
         {
             (Generator as ExportedGenerator)?.Network.RequireVectors("trial.model.generator");
             (Discriminator as ExportedDiscriminator)?.Network.RequireVectors("trial.model.discriminator");
@@ -102,28 +91,18 @@ internal sealed class ClassConditionalNetworks : IDisposable
         }
 
         Encoder =
-            terms.Contrast is not null && model.Encoder is { } encoder
+            task.Terms.Contrast is not null && model.Encoder is { } encoder
                 ? new ExportedEncoder(encoder, model, device)
                 : null;
-        Heads = new FeatureHeads(model, Discriminator.TrunkShape, config.EncoderHead, Encoder?.FeatureShape);
-        GeneratorParameters = Allocate(Generator.Parameters)!;
-        GeneratorStatistics = Allocate(Generator.Statistics);
-        DiscriminatorParameters = Allocate(Discriminator.Parameters)!;
-        DiscriminatorStatistics = Allocate(Discriminator.Statistics);
-        EncoderState =
-        [
-            .. new[] { Encoder?.Parameters, Encoder?.Statistics }
-                .OfType<TensorLayout>()
-                .Select(Allocate)
-                .OfType<FlatTensors>(),
-        ];
-        FrozenHead = Allocate(Heads.Frozen);
-        LatentHead = terms.EstimatesLatents ? Allocate(Heads.LatentHeadParameters) : null;
+        Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead, Encoder?.FeatureShape);
+        GeneratorParameters = task.Allocate(Generator.Parameters);
+        GeneratorStatistics = task.AllocateIfAny(Generator.Statistics);
+        DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
+        DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
+        FrozenHead = task.AllocateIfAny(Heads.Frozen);
+        LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
+        EncoderState = (task.AllocateIfAny(Encoder?.Network.Parameters), task.AllocateIfAny(Encoder?.Network.Buffers));
     }
-
-    public ComputeDevice Device { get; }
-
-    public ScalarType Type { get; }
 
     public IGenerator Generator { get; }
 
@@ -145,37 +124,11 @@ internal sealed class ClassConditionalNetworks : IDisposable
     public FlatTensors? DiscriminatorStatistics { get; }
 
     /// <summary>Parameters and buffers of <see cref="Encoder"/>. They are never trained.</summary>
-    public IReadOnlyList<FlatTensors> EncoderState { get; }
+    public (FlatTensors? Parameters, FlatTensors? Buffers) EncoderState { get; }
 
     /// <summary>Weights of the random projection of the compared features. They are never trained. Null if features aren't projected.</summary>
     public FlatTensors? FrozenHead { get; }
 
     /// <summary>Weights of the layer that estimates latents from the discriminator's last feature maps. Null if no loss term needs it.</summary>
     public FlatTensors? LatentHead { get; }
-
-    public IReadOnlyList<FlatTensors> State =>
-        [
-            .. new[]
-            {
-                GeneratorParameters,
-                GeneratorStatistics,
-                DiscriminatorParameters,
-                DiscriminatorStatistics,
-                FrozenHead,
-                LatentHead,
-            }.OfType<FlatTensors>(),
-            .. EncoderState,
-        ];
-
-    public void Dispose()
-    {
-        Array.ForEach(Losses, loss => loss.Dispose());
-        foreach (var tensors in State)
-        {
-            tensors.Dispose();
-        }
-    }
-
-    private FlatTensors? Allocate(TensorLayout layout) =>
-        layout.Length == 0 ? null : new FlatTensors(layout, Device, Type);
 }

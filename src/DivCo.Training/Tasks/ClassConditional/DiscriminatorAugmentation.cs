@@ -4,11 +4,6 @@ using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks.ClassConditional;
 
-/// <summary>Augments images of a shard before the discriminator sees them.</summary>
-/// <param name="real">True for real images, false for generated ones.</param>
-/// <param name="spread">Repeats the values of each sample for all images of that sample: [samples, ...] to [images, ...].</param>
-internal delegate Tensor ShardAugmentation(Tensor images, bool real, Func<Tensor, Tensor> spread);
-
 /// <summary>
 /// Differentiable augmentation (Zhao et al., NeurIPS 2020). The discriminator never sees an original image, real or generated. It sees a shifted copy
 /// with changed colours, from which a rectangle is cut out. This keeps it from memorising a small data set. The gradient reaches the generator through

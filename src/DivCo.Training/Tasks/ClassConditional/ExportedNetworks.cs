@@ -173,18 +173,13 @@ internal sealed class ExportedEncoder(string file, ModelConfig model, ComputeDev
             outputs: [("features", null)]
         );
 
-    public TensorLayout Parameters => Network.Parameters;
-
-    public TensorLayout Statistics => Network.Buffers;
-
     /// <summary>Shape of one image's features, [C, H, W].</summary>
     public long[] FeatureShape => Network.FeatureShape(output: 0);
 
-    /// <param name="state">Parameters, followed by buffers if the network has any.</param>
     /// <param name="images">[rows, C, H, W].</param>
     /// <returns>[rows, C, H, W].</returns>
-    public Tensor Features(IReadOnlyList<FlatTensors> state, Tensor images) =>
+    public Tensor Features((FlatTensors? Parameters, FlatTensors? Buffers) state, Tensor images) =>
         Network
-            .Call(state[0].Constants, new CallBuffers(state.ElementAtOrDefault(1), Result: null), images)[0]
+            .Call(state.Parameters!.Constants, new CallBuffers(state.Buffers, Result: null), images)[0]
             .reshape([-1, .. FeatureShape]);
 }

@@ -1,5 +1,3 @@
-using DivCo.Collectives.Shards;
-using DivCo.Training.Config;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -12,23 +10,16 @@ namespace DivCo.Training.Tasks.ClassConditional;
 /// negatives: they use the images of the queries and, if there are any, of the second latents. With image pairs, the loss also includes the distance
 /// between a query's image and its target.
 /// </summary>
-internal sealed class GeneratorUpdate(
-    TrainingConfig config,
-    ClassConditionalNetworks networks,
-    DiversityTerms terms,
-    AdversarialLoss adversarial,
-    ShardLatents latents,
-    Func<int> step,
-    Func<int, ShardTensors> shards
-) : GanUpdate
+internal sealed class GeneratorUpdate(GanTask task, ClassConditionalNetworks networks, Func<int, ShardTensors> shards)
+    : ContrastiveUpdate(task)
 {
     private const int AdversarialSum = 0,
         Judged = 1,
         TargetDistance = 2;
 
-    private readonly OwnLosses _own = new(networks.Losses, "generator", config.BatchSize);
+    private readonly OwnLosses _own = new(networks.Losses, "generator", task.Config.BatchSize);
 
-    private int Diversity => config.Paired is null ? 2 : 4;
+    private int Diversity => Config.Paired is null ? 2 : 4;
 
     public override string LossName => "loss_g";
 
@@ -38,16 +29,9 @@ internal sealed class GeneratorUpdate(
     public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
         Torch.RunningStatistics.CreateList(networks.GeneratorStatistics, calls: 1);
 
-    public override int StatisticsLength => Diversity + terms.Length + _own.Length;
+    public override int StatisticsLength => Diversity + Task.Terms.Length + _own.Length;
 
-    public override ContrastiveLoss? Contrast => terms.Contrast;
-
-    public override double ContrastShare => latents.ContrastShareAt(step());
-
-    public override bool Includes(ShardGrid grid, int shard) => HasSliceTerm || latents.HoldsQueries(shard);
-
-    public override int RowsLength(int shard) =>
-        latents.RowsAt(step(), shard).ContrastCount * networks.Heads.FeatureLength;
+    protected override int FeatureLength => networks.Heads.FeatureLength;
 
     public override ShardOutput Forward(int shard)
     {
@@ -71,36 +55,24 @@ internal sealed class GeneratorUpdate(
     public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) =>
         [
             new("loss_adv", 1, Layers.Mean(statistics[AdversarialSum], statistics[Judged])),
-            .. config.Paired is { } paired
-                ? (LossTerm[])
-                    [
-                        new(
-                            "loss_l1",
-                            paired.LambdaL1,
-                            Layers.Mean(statistics[TargetDistance], statistics[TargetDistance + 1])
-                        ),
-                    ]
-                : [],
-            .. terms.Losses(statistics.narrow(0, Diversity, terms.Length)),
+            .. Config.Paired is { } paired ? [TargetTerm(statistics, paired.LambdaL1)] : (LossTerm[])[],
+            .. Task.Terms.Losses(statistics.narrow(0, Diversity, Task.Terms.Length)),
             .. _own.Terms(statistics),
         ];
 
-    public override LossTerm? SliceTerm(Tensor statistics, Tensor rows)
-    {
-        using var blocks = TorchSharp.ScalarExtensionMethods.ToScalar(terms.SecondCode == SecondCode.Judged ? 2 : 1);
-        return terms.Contrast?.CreateTerm(rows, queries: statistics[Judged].div(blocks));
-    }
+    private static LossTerm TargetTerm(Tensor statistics, double weight) =>
+        new("loss_l1", weight, Layers.Mean(statistics[TargetDistance], statistics[TargetDistance + 1]));
 
     private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
         var judged = output.ForRows(rows.DiscriminatorRows);
         var adversarialSum = stack([
-            MultiScaleLoss.Sum(judged.Logits, adversarial.Generator),
+            MultiScaleLoss.Sum(judged.Logits, Task.Adversarial.Generator),
             Layers.Number(tensors.Images, judged.Logits[0].shape[0]),
         ]);
         var codes = rows.DiscriminatorRows(tensors.Latents);
-        var sums = terms.Sums(
+        var sums = Task.Terms.Sums(
             new ShardSamples(
                 codes,
                 code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
@@ -110,7 +82,7 @@ internal sealed class GeneratorUpdate(
         Tensor?[] parts =
         [
             adversarialSum,
-            config.Paired is null ? null : Distance.SumAndCount(rows.Queries(tensors.Images), tensors.Reals),
+            Config.Paired is null ? null : Distance.SumAndCount(rows.Queries(tensors.Images), tensors.Reals),
             sums,
             _own.Sums(tensors.ForLosses(tensors.Images, judged, _own.NeedsRealOutputs ? JudgeReals(tensors) : null)),
         ];
@@ -131,12 +103,6 @@ internal sealed class GeneratorUpdate(
     private Tensor Compared(ShardTensors tensors, DiscriminatorOutput? output) =>
         networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? output!.Trunk!;
 
-    private Tensor Features(Tensor trunk)
-    {
-        var features = networks.Heads.Features(
-            networks.FrozenHead?.Constants ?? new Dictionary<string, Tensor>(),
-            trunk
-        );
-        return config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
-    }
+    private Tensor Features(Tensor trunk) =>
+        Normalize(networks.Heads.Features(networks.FrozenHead?.Constants ?? new Dictionary<string, Tensor>(), trunk));
 }

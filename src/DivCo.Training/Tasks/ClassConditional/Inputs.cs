@@ -11,26 +11,26 @@ namespace DivCo.Training.Tasks.ClassConditional;
 /// </summary>
 internal sealed class ShardTensors : IDisposable
 {
+    private readonly ClassConditionalTask _task;
     private readonly ClassConditionalNetworks _networks;
+    private readonly int _shard;
+    private readonly int _batch;
     private readonly List<FlatTensors> _batchStatistics = [];
-    private readonly ShardAugmentation? _augmentation;
-    private readonly Func<StreamPurpose, IReadOnlyList<RandomLayer>, Tensor[]?> _masks;
     private Tensor? _images;
     private FlatTensors? _generatorStatistics;
 
+    /// <param name="batch">Number of the batch within the step.</param>
     /// <param name="inputs">Latents, conditions, real images and, for WGAN-GP, <see cref="RealShares"/>.</param>
-    /// <param name="augmentation">Null if the trial doesn't augment images.</param>
-    /// <param name="masks">Draws the dropout masks for one call of a network.</param>
     public ShardTensors(
+        ClassConditionalTask task,
         ClassConditionalNetworks networks,
-        Tensor[] inputs,
-        LatentRows rows,
-        ShardAugmentation? augmentation,
-        Func<StreamPurpose, IReadOnlyList<RandomLayer>, Tensor[]?> masks
+        int shard,
+        int batch,
+        Tensor[] inputs
     )
     {
-        (_networks, Rows, _augmentation, _masks) = (networks, rows, augmentation, masks);
-        var typed = Array.ConvertAll(inputs, input => input.to(networks.Type).DetachFromDisposeScope());
+        (_task, _networks, _shard, _batch, Rows) = (task, networks, shard, batch, task.RowsOf(shard));
+        var typed = Array.ConvertAll(inputs, input => input.to(task.Type).DetachFromDisposeScope());
         (Latents, Conditions, Reals, RealShares) = (typed[0], typed[1], typed[2], typed.ElementAtOrDefault(3));
     }
 
@@ -70,9 +70,21 @@ internal sealed class ShardTensors : IDisposable
     }
 
     /// <summary>Returns images as the discriminator sees them, augmented if the trial augments images.</summary>
-    /// <inheritdoc cref="ShardAugmentation"/>
-    public Tensor Augment(Tensor images, Func<Tensor, Tensor> spread, bool real = false) =>
-        _augmentation?.Invoke(images, real, spread) ?? images;
+    /// <param name="spread">Repeats the values of each sample for all images of that sample: [samples, ...] to [images, ...].</param>
+    /// <param name="real">True for real images, false for generated ones.</param>
+    public Tensor Augment(Tensor images, Func<Tensor, Tensor> spread, bool real = false)
+    {
+        if (!_task.Config.Augment)
+        {
+            return images;
+        }
+
+        var (augmentation, first) = (new DiscriminatorAugmentation(_task.Config.Seed), _task.Latents.FirstOf(_shard));
+        var drawn = _task.Inputs.GetOrCreate((real, _shard, _batch), step =>
+            augmentation.Draw(real, _task.Time(step, _batch), first, Rows.Samples, _task.Dataset.ImageSize)
+        );
+        return DiscriminatorAugmentation.Apply(images, drawn, spread);
+    }
 
     /// <summary>Returns the inputs of the user's losses: those of the queries.</summary>
     /// <param name="images">All generated images.</param>
@@ -90,8 +102,11 @@ internal sealed class ShardTensors : IDisposable
         new(
             _networks.DiscriminatorStatistics,
             NewBatchStatistics(_networks.Discriminator.Statistics),
-            _masks(purpose, _networks.Discriminator.RandomLayers)
+            DrawMasks(purpose, _networks.Discriminator.RandomLayers)
         );
+
+    private Tensor[]? DrawMasks(StreamPurpose call, IReadOnlyList<RandomLayer> layers) =>
+        _task.DrawMasks((call, _shard, _batch), layers, call, _shard, step => _task.Time(step, _batch));
 
     /// <summary>
     /// Creates the buffer for a network call's batch statistics. The buffer is disposed with this object. Null if the network has no such statistics.
@@ -103,7 +118,7 @@ internal sealed class ShardTensors : IDisposable
             return null;
         }
 
-        _batchStatistics.Add(new FlatTensors(layout, _networks.Device, _networks.Type));
+        _batchStatistics.Add(new FlatTensors(layout, _task.Device, _task.Type));
         return _batchStatistics[^1];
     }
 
@@ -125,7 +140,7 @@ internal sealed class ShardTensors : IDisposable
                 new CallBuffers(
                     _networks.GeneratorStatistics,
                     _generatorStatistics,
-                    _masks(StreamPurpose.GeneratorDropout, generator.RandomLayers)
+                    DrawMasks(StreamPurpose.GeneratorDropout, generator.RandomLayers)
                 ),
                 Latents,
                 Rows.Expand(Conditions)

@@ -3,28 +3,22 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tasks.Paired;
 
-internal sealed class PairedNetworks : IDisposable
+/// <summary>The networks of the paired task. All their tensors are trained: there are no running statistics, because they use instance norm.</summary>
+internal sealed class PairedNetworks
 {
-    public PairedNetworks(TrainingConfig config, ComputeDevice device)
+    public PairedNetworks(GanTask task)
     {
-        Device = device;
-        var model = config.Model;
-        Generator = new UNet(model);
-        GeneratorParameters = new FlatTensors(Generator.Parameters, device);
-        var isPix2Pix = config.Paired!.Architecture == PairedArchitecture.Pix2Pix;
+        var (model, isPix2Pix) = (task.Config.Model, task.Config.Paired!.Architecture == PairedArchitecture.Pix2Pix);
         var judged = isPix2Pix ? model.InputChannels + model.Channels : model.Channels;
+        Generator = new UNet(model);
+        Encoder = isPix2Pix ? null : new ResNetEncoder(model);
         Discriminator = new PatchDiscriminator(model, "discriminator", judged);
-        DiscriminatorParameters = new FlatTensors(Discriminator.Parameters, device);
-        if (!isPix2Pix)
-        {
-            RandomDiscriminator = new PatchDiscriminator(model, "discriminator2", model.Channels);
-            RandomDiscriminatorParameters = new FlatTensors(RandomDiscriminator.Parameters, device);
-            Encoder = new ResNetEncoder(model);
-            EncoderParameters = new FlatTensors(Encoder.Parameters, device);
-        }
+        RandomDiscriminator = isPix2Pix ? null : new PatchDiscriminator(model, "discriminator2", model.Channels);
+        GeneratorParameters = task.Allocate(Generator.Parameters);
+        EncoderParameters = task.AllocateIfAny(Encoder?.Parameters);
+        DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
+        RandomDiscriminatorParameters = task.AllocateIfAny(RandomDiscriminator?.Parameters);
     }
-
-    public ComputeDevice Device { get; }
 
     public UNet Generator { get; }
 
@@ -47,26 +41,4 @@ internal sealed class PairedNetworks : IDisposable
     public ResNetEncoder? Encoder { get; }
 
     public FlatTensors? EncoderParameters { get; }
-
-    /// <summary>
-    /// The tensors of all networks. All of them are trained: there are no running statistics, because the networks use instance norm.
-    /// </summary>
-    public IReadOnlyList<FlatTensors> State =>
-        [
-            .. new[]
-            {
-                GeneratorParameters,
-                EncoderParameters,
-                DiscriminatorParameters,
-                RandomDiscriminatorParameters,
-            }.OfType<FlatTensors>(),
-        ];
-
-    public void Dispose()
-    {
-        foreach (var tensors in State)
-        {
-            tensors.Dispose();
-        }
-    }
 }

@@ -1,4 +1,3 @@
-using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
@@ -12,34 +11,21 @@ namespace DivCo.Training.Tasks.Paired;
 /// the generator. Latent regression and the contrastive term don't train the encoder. Otherwise, encoder and generator could learn to hide the latent
 /// in the images.
 /// </summary>
-internal sealed class PairedUpdate(
-    TrainingConfig config,
-    PairedNetworks networks,
-    ShardBatch batch,
-    DiversityTerms terms,
-    OwnLosses own
-) : GanUpdate
+internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardBatch batch, OwnLosses own)
+    : ContrastiveUpdate(task)
 {
     private const string DiscriminatorLoss = "loss_d";
-    private readonly AdversarialTerms _adversarialTerms = new(networks, new AdversarialLoss(config.Adversarial));
+    private readonly AdversarialTerms _adversarialTerms = new(networks, task.Adversarial);
 
     public override string LossName => "loss_g";
 
-    public override IReadOnlyList<FlatTensors> Trained => networks.State;
+    public override IReadOnlyList<FlatTensors> Trained => Task.State;
 
-    public override int StatisticsLength => ShardSums.Length + terms.Length + own.Length;
+    public override int StatisticsLength => ShardSums.Length + Task.Terms.Length + own.Length;
 
-    public override ContrastiveLoss? Contrast => terms.Contrast;
+    private bool ComparesMeans => HasSliceTerm && Config.Paired!.Encoder == PairedEncoder.Vae;
 
-    public override double ContrastShare => batch.ContrastShare;
-
-    public override bool Includes(ShardGrid grid, int shard) => batch.HoldsQueries(shard) || HasSliceTerm;
-
-    public override int RowsLength(int shard) => batch.RowsOf(shard).ContrastCount * FeatureLength;
-
-    private bool ComparesMeans => HasSliceTerm && config.Paired!.Encoder == PairedEncoder.Vae;
-
-    private int FeatureLength => ComparesMeans ? config.Model.LatentDim : networks.Generator.FeatureLength;
+    protected override int FeatureLength => ComparesMeans ? Config.Model.LatentDim : networks.Generator.FeatureLength;
 
     public override ShardOutput Forward(int shard)
     {
@@ -56,12 +42,12 @@ internal sealed class PairedUpdate(
         }
 
         Tensor? found = null;
-        var diversity = terms.Sums(
+        var diversity = Task.Terms.Sums(
             new ShardSamples(images.Codes, order.HoldsQueries ? Code : null, () => (Found(), images.Codes))
         );
         var rows = order.Contrasted > 0 ? Features(images, Found) : null;
         var statistics =
-            sums.IsEmpty && !terms.EstimatesLatents ? null
+            sums.IsEmpty && !Task.Terms.EstimatesLatents ? null
             : diversity is null ? sums.ToVector(images.Codes)
             : cat([sums.ToVector(images.Codes), diversity]);
         if (statistics is not null && own.Length > 0)
@@ -88,7 +74,7 @@ internal sealed class PairedUpdate(
         List<LossTerm> losses =
         [
             new("loss_adv", 1, Sum(Quantity.EncodedCost, Quantity.RandomCost)),
-            new("loss_l1", config.Paired!.LambdaL1, means[(int)Quantity.TargetDistance]),
+            new("loss_l1", Config.Paired!.LambdaL1, means[(int)Quantity.TargetDistance]),
             new(
                 DiscriminatorLoss,
                 1,
@@ -100,13 +86,13 @@ internal sealed class PairedUpdate(
         ];
         if (networks.Encoder is not null)
         {
-            losses.Add(new("loss_kl", config.Paired!.LambdaKl, means[(int)Quantity.Divergence]));
+            losses.Add(new("loss_kl", Config.Paired!.LambdaKl, means[(int)Quantity.Divergence]));
         }
 
         return
         [
             .. losses,
-            .. terms.Losses(statistics.narrow(0, ShardSums.Length, terms.Length)),
+            .. Task.Terms.Losses(statistics.narrow(0, ShardSums.Length, Task.Terms.Length)),
             .. own.Terms(statistics),
         ];
 
@@ -116,14 +102,13 @@ internal sealed class PairedUpdate(
                 : Layers.Add(means[(int)first], means[(int)ofSecondDiscriminator]);
     }
 
-    public override LossTerm? SliceTerm(Tensor statistics, Tensor rows) =>
-        terms.Contrast?.CreateTerm(rows, ShardSums.CountOf(statistics, Quantity.Real));
-
-    private Tensor Features(ShardImages images, Func<Tensor> found)
-    {
-        var features = ComparesMeans
-            ? images.Rows.Contrast(found())
-            : networks.Generator.Features(networks.GeneratorParameters.Constants, images.Rows.Contrast(images.Random));
-        return config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
-    }
+    private Tensor Features(ShardImages images, Func<Tensor> found) =>
+        Normalize(
+            ComparesMeans
+                ? images.Rows.Contrast(found())
+                : networks.Generator.Features(
+                    networks.GeneratorParameters.Constants,
+                    images.Rows.Contrast(images.Random)
+                )
+        );
 }

@@ -64,8 +64,6 @@ internal sealed class ShardSums
         ]);
     }
 
-    public static Tensor CountOf(Tensor statistics, Quantity quantity) => statistics[(2 * (int)quantity) + 1];
-
     /// <summary>Returns the mean of each quantity. NaN for quantities that the trial doesn't have.</summary>
     public static IReadOnlyList<Tensor> Means(Tensor statistics)
     {

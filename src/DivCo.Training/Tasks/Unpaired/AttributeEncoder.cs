@@ -1,6 +1,5 @@
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
@@ -15,7 +14,6 @@ internal sealed class AttributeEncoder
 {
     private const string Prefix = "attribute_encoder";
     private const int Blocks = 3;
-    private static readonly Scalar Half = 0.5.ToScalar();
 
     public AttributeEncoder(ModelConfig model) =>
         Parameters = new TensorLayout([.. Own(Domain.A, model), .. Own(Domain.B, model)]);
@@ -43,11 +41,6 @@ internal sealed class AttributeEncoder
             Linear(parameters, $"{Name(domain)}.log_variance", pooled)
         );
     }
-
-    /// <summary>Draws latents from the distributions: mean + noise * standard deviation.</summary>
-    /// <param name="noise">Standard normal noise, [rows, latent dim].</param>
-    public static Tensor Sample(Tensor mean, Tensor logVariance, Tensor noise) =>
-        mean.add(noise * logVariance.mul(Half).exp(), Layers.One);
 
     private static Tensor Halve(IReadOnlyDictionary<string, Tensor> parameters, string block, Tensor x)
     {

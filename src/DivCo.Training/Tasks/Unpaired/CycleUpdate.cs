@@ -1,7 +1,4 @@
-using DivCo.Collectives.Shards;
 using DivCo.Protocol;
-using DivCo.Training.Config;
-using DivCo.Training.Data;
 using DivCo.Training.Tasks.ClassConditional;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
@@ -13,7 +10,9 @@ namespace DivCo.Training.Tasks.Unpaired;
 /// The only update of CycleGAN. It trains all four networks at once, because the published step computes all gradients from the same images and
 /// weights. Each loss is the sum of its means in both directions. Translations back, and those of the identity loss, use latent 0.
 /// </summary>
-internal sealed class CycleUpdate : GanUpdate, IDisposable
+/// <param name="directions">The networks, by the domain that they translate to.</param>
+internal sealed class CycleUpdate(GanTask task, DomainBatches batches, CycleDirection[] directions)
+    : ContrastiveUpdate(task, directions: 2)
 {
     // Positions in the statistics of a direction. The sums of the diversity terms follow, and then the user's losses of each network.
     private const int Adversarial = 0,
@@ -23,60 +22,32 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
         Fake = 4,
         Diversity = 5;
 
-    private readonly TrainingConfig _config;
-    private readonly DomainBatches _batches;
-    private readonly ShardGrid _grid;
-    private readonly InputFeed _feed;
-    private readonly DiversityTerms _terms;
-    private readonly AdversarialLoss _adversarial;
     private readonly Dictionary<(int Shard, FlatTensors Buffers), FlatTensors> _changes = [];
-
-    public CycleUpdate(TrainingConfig config, ImageDomains dataset, GanTask task)
-    {
-        var (grid, device) = (task.Grid, task.Device);
-        (_config, _batches, _grid, _feed) = (config, new(config, dataset), grid, task.Inputs);
-        (_terms, _adversarial) = (new(config), new(config.Adversarial));
-        Latents = new ShardLatents(config, grid, HasSliceTerm, _terms.SecondCode);
-        Directions = [new(Domain.A, config, HasSliceTerm, device), new(Domain.B, config, HasSliceTerm, device)];
-        Trained = [.. Directions.SelectMany(one => new[] { one.GeneratorParameters, one.DiscriminatorParameters })];
-        RunningStatistics =
-        [
-            .. Directions
-                .SelectMany(one => new[] { one.GeneratorBuffers, one.DiscriminatorBuffers })
-                .SelectMany(buffers => Torch.RunningStatistics.CreateList(buffers, calls: 1)),
-        ];
-    }
-
-    /// <summary>The networks, by the domain that they translate to.</summary>
-    public CycleDirection[] Directions { get; }
-
-    public ShardLatents Latents { get; }
 
     public override string LossName => MetricNames.LossG;
 
-    public override IReadOnlyList<FlatTensors> Trained { get; }
+    public override IReadOnlyList<FlatTensors> Trained { get; } =
+    [.. directions.SelectMany(one => new[] { one.GeneratorParameters, one.DiscriminatorParameters })];
 
     /// <summary>A generator's buffers change in its translation of real images, and a discriminator's when it judges these translations.</summary>
-    public override IReadOnlyList<RunningStatistics> RunningStatistics { get; }
+    public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
+    [
+        .. directions
+            .SelectMany(one => new[] { one.GeneratorBuffers, one.DiscriminatorBuffers })
+            .SelectMany(buffers => Torch.RunningStatistics.CreateList(buffers, calls: 1)),
+    ];
 
-    public override int StatisticsLength => 2 * (GeneratorSums + Own(Directions[0], "discriminator").Length);
+    public override int StatisticsLength => 2 * (GeneratorSums + Own(directions[0], "discriminator").Length);
 
-    public override ContrastiveLoss? Contrast => _terms.Contrast;
+    private int GeneratorSums => Diversity + Task.Terms.Length + Own(directions[0], "generator").Length;
 
-    public override double ContrastShare => Latents.ContrastShareAt(_feed.Step);
-
-    private int GeneratorSums => Diversity + _terms.Length + Own(Directions[0], "generator").Length;
-
-    private int FeatureLength => Directions.Max(one => (int)one.Discriminator.TrunkShape.Aggregate((a, b) => a * b));
-
-    public override bool Includes(ShardGrid grid, int shard) => HasSliceTerm || Latents.HoldsQueries(shard);
-
-    public override int RowsLength(int shard) => 2 * Latents.RowsAt(_feed.Step, shard).ContrastCount * FeatureLength;
+    protected override int FeatureLength =>
+        directions.Max(one => (int)one.Discriminator.TrunkShape.Aggregate((a, b) => a * b));
 
     public override ShardOutput Forward(int shard)
     {
-        var inputs = _feed.GetOrCreate(("batch", shard), step => Fill(step, shard));
-        var (a, b) = (Forward(Directions[0], inputs, shard), Forward(Directions[1], inputs, shard));
+        var inputs = Task.Inputs.GetOrCreate(("batch", shard), step => Fill(step, shard));
+        var (a, b) = (Forward(directions[0], inputs, shard), Forward(directions[1], inputs, shard));
         return new ShardOutput(
             a.Sums is null ? null : cat([a.Sums, b.Sums!]),
             a.Features is null ? null : cat([a.Features, b.Features!], 1).flatten(0, 1),
@@ -86,42 +57,36 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
 
     public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
     {
-        var (directions, weights) = (statistics.chunk(2), _config.Unpaired!);
-        var both = Layers.Add(directions[0], directions[1]);
+        var (halves, weights) = (statistics.chunk(2), Config.Unpaired!);
+        var both = Layers.Add(halves[0], halves[1]);
         LossTerm[] identity = [new(MetricNames.LossIdentity, weights.IdentityWeight, both[Identity])];
         LossTerm[] ofDiscriminators =
         [
             new(MetricNames.LossD, 0.5, Layers.Add(both[Real], both[Fake])),
-            .. Own(Directions[0], "discriminator").Terms(both),
+            .. Own(directions[0], "discriminator").Terms(both),
         ];
         return
         [
             new(MetricNames.LossAdv, 1, both[Adversarial]),
             new(MetricNames.LossCycle, weights.LambdaL1, both[Cycle]),
             .. weights.LambdaIdentity > 0 ? identity : [],
-            .. _terms.Losses(Array.ConvertAll(directions, sums => sums.narrow(0, Diversity, _terms.Length))),
-            .. Own(Directions[0], "generator").Terms(both.narrow(0, 0, GeneratorSums)),
+            .. Task.Terms.Losses(Array.ConvertAll(halves, sums => sums.narrow(0, Diversity, Task.Terms.Length))),
+            .. Own(directions[0], "generator").Terms(both.narrow(0, 0, GeneratorSums)),
             .. ofDiscriminators.Select(term => term with { Loss = MetricNames.LossD }),
         ];
     }
-
-    public override LossTerm? SliceTerm(Tensor statistics, Tensor rows) =>
-        Contrast?.CreateTerm(rows, queries: Layers.Number(rows, _config.BatchSize));
-
-    public void Dispose() =>
-        Array.ForEach<IDisposable>([.. _changes.Values, .. Directions, _terms], one => one.Dispose());
 
     /// <param name="inputs">The images of A, those of B, and the latents.</param>
     /// <returns>The statistics, and the features that the contrastive term compares, [blocks, conditions, F]. Null if the shard has none.</returns>
     private (Tensor? Sums, Tensor? Features) Forward(CycleDirection there, Tensor[] inputs, int shard)
     {
-        var (back, rows) = (Directions[1 - (int)there.Target], Latents.RowsAt(_feed.Step, shard));
+        var (back, rows) = (directions[1 - (int)there.Target], Task.RowsOf(shard));
         var (sources, reals, latents) = (inputs[(int)back.Target], inputs[(int)there.Target], inputs[2]);
         var images = Translate(there, StreamPurpose.GeneratorDropout, rows.Expand(sources), latents);
         var output = Judge(there.DiscriminatorParameters.Constants, StreamPurpose.JudgementDropout, images);
         var features =
             rows.Contrasted > 0
-                ? Normalize(rows.Contrast(output.Trunk!)).view(-1, rows.Contrasted, FeatureLength)
+                ? ToVectors(rows.Contrast(output.Trunk!)).view(-1, rows.Contrasted, FeatureLength)
                 : null;
         if (!rows.HoldsQueries)
         {
@@ -133,20 +98,20 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
         var real = Judge(there.DiscriminatorParameters.Leaves, StreamPurpose.RealDropout, reals).ForRows(all => all);
         var fake = Judge(there.DiscriminatorParameters.Leaves, StreamPurpose.FakeDropout, fakes).ForRows(all => all);
         var sums = stack([
-            MultiScaleLoss.Sum(judged.Logits, _adversarial.Generator),
+            MultiScaleLoss.Sum(judged.Logits, Task.Adversarial.Generator),
             Distance.Sum(Translate(back, StreamPurpose.CycleDropout, queries, zeros), sources),
-            _config.Unpaired!.LambdaIdentity > 0
+            Config.Unpaired!.LambdaIdentity > 0
                 ? Distance.Sum(Translate(there, StreamPurpose.IdentityDropout, reals, zeros), reals)
                 : Layers.Number(reals, 0),
-            MultiScaleLoss.Sum(real.Logits, _adversarial.Real),
-            MultiScaleLoss.Sum(fake.Logits, _adversarial.Fake),
+            MultiScaleLoss.Sum(real.Logits, Task.Adversarial.Real),
+            MultiScaleLoss.Sum(fake.Logits, Task.Adversarial.Fake),
         ]);
-        double values = _grid.Data * reals.NumberOfElements,
-            generated = _grid.Data * fakes.shape[0];
+        double values = Task.Grid.Data * reals.NumberOfElements,
+            generated = Task.Grid.Data * fakes.shape[0];
         Tensor?[] parts =
         [
-            sums / Layers.Numbers(sums, [generated, values, values, _config.BatchSize, generated]),
-            _terms.Sums(new(latents, code => (rows.Code(images, code), rows.Code(latents, code)), NoEstimates)),
+            sums / Layers.Numbers(sums, [generated, values, values, Config.BatchSize, generated]),
+            Task.Terms.Sums(new(latents, code => (rows.Code(images, code), rows.Code(latents, code)), NoEstimates)),
             Own(there, "generator").Sums(ForLosses(queries, judged, real.Outputs.Select(one => one.detach()))),
             Own(there, "discriminator").Sums(ForLosses(queries.detach(), fake, real.Outputs)),
         ];
@@ -179,9 +144,9 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
     private static (Tensor, Tensor) NoEstimates() => throw new NotSupportedException("CycleGAN has no encoder");
 
     /// <summary>Returns one vector for each image. Zeros give both directions one length, and don't change inner products.</summary>
-    private Tensor Normalize(Tensor trunk)
+    private Tensor ToVectors(Tensor trunk)
     {
-        var features = _config.FeatureNorm ? FeatureNormalization.Apply(trunk.flatten(1)) : trunk.flatten(1);
+        var features = Normalize(trunk.flatten(1));
         return cat([features, features.new_zeros([features.shape[0], FeatureLength - features.shape[1]])], 1);
     }
 
@@ -198,38 +163,26 @@ internal sealed class CycleUpdate : GanUpdate, IDisposable
         FlatTensors? changes = null;
         if (isFirst && buffers is not null && !_changes.TryGetValue((shard, buffers), out changes))
         {
-            changes = _changes[(shard, buffers)] = new FlatTensors(buffers.Layout, buffers.Device);
+            changes = _changes[(shard, buffers)] = Task.Own(new FlatTensors(buffers.Layout, buffers.Device));
         }
 
-        return new(
-            buffers,
-            changes,
-            network.RandomLayers.Count == 0 ? [] : _feed.GetOrCreate((call, target, shard), Draw)
+        var masks = Task.DrawMasks((call, target, shard), network.RandomLayers, call, shard, step =>
+            (2 * step) + (int)target
         );
-
-        Tensor[] Draw(int step)
-        {
-            var hasSecondCodes = call == StreamPurpose.FakeDropout && _config.ExtraCode;
-            var rows = Latents
-                .SamplesOf(Latents.RowsAt(step, shard), shard)
-                .Where(row =>
-                    isFirst || row.Number == SampleRow.Query || (hasSecondCodes && row.Number == SampleRow.SecondCode)
-                );
-            return network.Draw(new(_config.Seed, call), (2 * step) + (int)target, [.. rows]);
-        }
+        return new(buffers, changes, masks ?? []);
     }
 
     /// <summary>Returns the images of both domains and the latents. A batch has twice as many images as a step needs, so two steps share it.</summary>
     private Tensor[] Fill(int step, int shard)
     {
-        var first = (step % 2 * _config.BatchSize) + (_grid.SliceOf(shard) * Latents.Samples);
+        var latents = Task.Latents;
+        var first = (step % 2 * Config.BatchSize) + latents.FirstOf(shard);
         return
         [
-            .. Directions.Select(one => _batches.Read(one.Target, step / 2, first, Latents.Samples)),
-            Latents.Draw(Latents.RowsAt(step, shard), step, shard).Tensor,
+            .. directions.Select(one => batches.Read(one.Target, step / 2, first, latents.Samples)),
+            latents.Draw(latents.RowsAt(step, shard), step, shard).Tensor,
         ];
     }
 
-    private OwnLosses Own(CycleDirection direction, string network) =>
-        new(direction.Losses, network, _config.BatchSize);
+    private OwnLosses Own(CycleDirection direction, string network) => new(direction.Losses, network, Config.BatchSize);
 }

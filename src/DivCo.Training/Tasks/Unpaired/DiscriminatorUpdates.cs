@@ -86,7 +86,7 @@ internal sealed class ImageDiscriminatorUpdate(
         var (reals, fakes) = loss.Images(shard);
         using var latents = (fakes.shape[0] / reals.shape[0]).ToScalar();
         var (real, fake) = DiscriminatorLosses.Sum(
-            images => loss.Maps(networks.DiscriminatorParameters.Leaves, images),
+            images => loss.Network.Forward(networks.DiscriminatorParameters.Leaves, images),
             reals,
             fakes,
             adversarial

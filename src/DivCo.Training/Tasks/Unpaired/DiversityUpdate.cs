@@ -1,4 +1,3 @@
-using DivCo.Collectives.Shards;
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
@@ -16,42 +15,37 @@ namespace DivCo.Training.Tasks.Unpaired;
 /// Some terms compare features or estimated latents of the translations. These terms don't train the network that computes the features or latents.
 /// If that is the content encoder, only the other terms of this update train it.
 /// </remarks>
-internal sealed class DiversityUpdate(
-    TrainingConfig config,
-    UnpairedNetworks networks,
-    StepInputs inputs,
-    ShardCodes codes,
-    DiversityTerms terms,
-    AdversarialLoss adversarial
-) : GanUpdate
+internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, StepInputs inputs)
+    : ContrastiveUpdate(task, directions: 2)
 {
+    // Positions in the statistics. The sums of the diversity terms follow, first for domain A and then for B.
+    private const int Samples = 0,
+        Adversarial = 1,
+        Cycle = 2,
+        Identity = 3,
+        Diversity = 4;
+
     private static readonly Domain[] _both = [Domain.A, Domain.B];
-    private readonly DiversitySums _sums = new(config, networks, inputs, terms, adversarial);
 
     public override string LossName => "loss_g_random";
 
     public override IReadOnlyList<FlatTensors> Trained { get; } =
     [networks.ContentEncoderParameters, networks.GeneratorParameters];
 
-    public override int StatisticsLength => _sums.Length;
+    public override int StatisticsLength => Diversity + (2 * Task.Terms.Length);
 
-    public override ContrastiveLoss? Contrast => terms.Contrast;
-
-    public override double ContrastShare => codes.ContrastShare;
-
-    public override bool Includes(ShardGrid grid, int shard) => HasSliceTerm || grid.NegativeOf(shard) == 0;
-
-    public override int RowsLength(int shard) => 2 * codes.RowsOf(shard).ContrastCount * FeatureLength;
-
-    private int FeatureLength =>
-        config.Unpaired!.Encoder == UnpairedEncoder.Content
+    protected override int FeatureLength =>
+        Config.Unpaired!.Encoder == UnpairedEncoder.Content
             ? networks.ContentEncoder.FeatureLength
-            : config.Model.LatentDim;
+            : Config.Model.LatentDim;
 
     public override ShardOutput Forward(int shard)
     {
-        var (slice, order) = (inputs.SliceOf(shard), codes.RowsOf(shard));
-        var (latents, reals) = (codes.All(shard), Array.ConvertAll(_both, domain => inputs.Images(domain, slice)));
+        var (slice, order) = (inputs.SliceOf(shard), Task.RowsOf(shard));
+        var (latents, reals) = (
+            Task.DrawLatents(Task.Latents, shard),
+            Array.ConvertAll(_both, domain => inputs.Images(domain, slice))
+        );
         var images = Array.ConvertAll(_both, domain =>
         {
             var other = Translation.OtherDomain(domain);
@@ -70,25 +64,84 @@ internal sealed class DiversityUpdate(
         );
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => _sums.Terms(statistics);
+    /// <summary>
+    /// Returns the loss terms. Each is the sum of two means, one for each direction of translation. For mode seeking, it's the sum of two ratios.
+    /// </summary>
+    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
+    {
+        var (samples, weights, length) = (statistics[Samples], Config.Unpaired!, Task.Terms.Length);
+        List<LossTerm> losses = [new("loss_adv_random", 1, Layers.Mean(statistics[Adversarial], samples))];
+        if (length > 0)
+        {
+            losses.AddRange(
+                Task.Terms.Losses(
+                    statistics.narrow(0, Diversity, length),
+                    statistics.narrow(0, Diversity + length, length)
+                )
+            );
+        }
 
-    /// <summary>Returns the contrastive term: its mean over all translations from A to B, plus its mean over all translations from B to A.</summary>
-    public override LossTerm? SliceTerm(Tensor statistics, Tensor rows) =>
-        terms.Contrast?.CreateTerm(rows, queries: statistics[DiversitySums.Samples]);
+        using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
+        if (weights.Reconstruction == Reconstruction.Cycle)
+        {
+            losses.Add(new(MetricNames.LossCycle, weights.LambdaL1, PerElement(Cycle)));
+        }
 
+        if (weights.LambdaIdentity > 0)
+        {
+            losses.Add(new(MetricNames.LossIdentity, weights.IdentityWeight, PerElement(Identity)));
+        }
+
+        return losses;
+
+        Tensor PerElement(int position) => Layers.Mean(statistics[position].div(elements), samples);
+    }
+
+    /// <summary>Returns the statistics of a shard that holds queries.</summary>
+    /// <param name="images">The generated images of both domains, which share the latents.</param>
     private Tensor Sums(int slice, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
     {
         var back =
-            config.Unpaired!.Reconstruction == Reconstruction.Cycle
+            Config.Unpaired!.Reconstruction == Reconstruction.Cycle
                 ? Reconstruct(reals, other =>
                     (order.Queries(images[(int)other]), inputs.ContentNoise(other, EncoderCall.Translations, slice))
                 )
                 : Layers.Number(latents, 0);
         var same =
-            config.Unpaired.LambdaIdentity > 0
+            Config.Unpaired.LambdaIdentity > 0
                 ? Reconstruct(reals, other => (reals[(int)Translation.OtherDomain(other)], null))
                 : Layers.Number(latents, 0);
-        return _sums.Compute(images, latents, order, back, same);
+        var judged = Layers.Add(
+            AdversarialLossSum(Domain.A, images[0], order),
+            AdversarialLossSum(Domain.B, images[1], order)
+        );
+        var sums = stack([Layers.Number(latents, inputs.Samples), judged, back, same]);
+        return Task.Terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
+
+        Tensor Shown(Domain domain) =>
+            Task.Terms.Sums(
+                new ShardSamples(
+                    latents,
+                    code => (order.Code(images[(int)domain], code), order.Code(latents, code)),
+                    () => (EstimateLatents(domain, order.Queries(images[(int)domain])), order.Queries(latents))
+                )
+            )!;
+    }
+
+    /// <summary>
+    /// Returns the sum of the generator's adversarial losses on the images of the queries and of the second codes. If discriminators don't see
+    /// second codes, the first negatives take their place, as in DivCo's released code. They are random latents too.
+    /// </summary>
+    private Tensor AdversarialLossSum(Domain domain, Tensor images, LatentRows order)
+    {
+        var rows =
+            order.Second != SecondCode.Judged && order.Contrasted > 0
+                ? cat([order.Queries(images), images.narrow(0, 2 * order.Samples, order.Samples)])
+                : order.DiscriminatorRows(images);
+        var maps = networks
+            .Discriminators.Random[(int)domain]
+            .Forward(networks.DiscriminatorParameters.Constants, rows);
+        return MultiScaleLoss.Sum(maps, Task.Adversarial.Generator);
     }
 
     private Tensor Translate(Domain domain, Tensor images, Tensor? noise, Tensor latents, LatentRows? order = null) =>
@@ -109,7 +162,7 @@ internal sealed class DiversityUpdate(
             .Select(domain =>
             {
                 var (images, noise) = sources(Translation.OtherDomain(domain));
-                var latents = networks.Device.Zeros([inputs.Samples, config.Model.LatentDim], networks.Type);
+                var latents = Task.Device.Zeros([inputs.Samples, Task.LatentDim], Task.Type);
                 return Distance.Sum(Translate(domain, images, noise, latents), reals[(int)domain]);
             })
             .Aggregate(Layers.Add);
@@ -127,121 +180,15 @@ internal sealed class DiversityUpdate(
         return cat([.. features], 1).flatten(0, 1);
     }
 
-    private Tensor Features(Domain domain, Tensor images)
-    {
-        var features =
-            config.Unpaired!.Encoder == UnpairedEncoder.Content
+    private Tensor Features(Domain domain, Tensor images) =>
+        Normalize(
+            Config.Unpaired!.Encoder == UnpairedEncoder.Content
                 ? ContentEncoder.Features(
                     ContentEncoder.Forward(networks.ContentEncoderParameters.Constants, domain, images)
                 )
-                : AttributeEncoder.Forward(networks.AttributeEncoderParameters!.Constants, domain, images).Mean;
-        return config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
-    }
-}
-
-/// <summary>The sums from which the terms of <see cref="DiversityUpdate"/> are computed, except the contrastive term.</summary>
-internal sealed class DiversitySums(
-    TrainingConfig config,
-    UnpairedNetworks networks,
-    StepInputs inputs,
-    DiversityTerms terms,
-    AdversarialLoss adversarial
-)
-{
-    public const int Samples = 0;
-
-    private const int Adversarial = 1,
-        Cycle = 2,
-        Identity = 3,
-        Diversity = 4;
-
-    public int Length => Diversity + (2 * terms.Length);
-
-    /// <summary>Computes the sums of a shard.</summary>
-    /// <param name="images">Images of both domains.</param>
-    /// <param name="latents">The latents that the images were generated from. Both domains share them.</param>
-    /// <param name="order">The order of latents and images.</param>
-    /// <param name="back">The sum of the absolute differences between images and their cycle reconstructions.</param>
-    /// <param name="same">The same for images that were translated to their own domain.</param>
-    public Tensor Compute(Tensor[] images, Tensor latents, LatentRows order, Tensor back, Tensor same)
-    {
-        var adversarialSum = Layers.Add(
-            AdversarialLossSum(Domain.A, images[0], order),
-            AdversarialLossSum(Domain.B, images[1], order)
+                : EstimateLatents(domain, images)
         );
-        var sums = stack([Layers.Number(latents, inputs.Samples), adversarialSum, back, same]);
-        return terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
 
-        Tensor Shown(Domain domain) =>
-            terms.Sums(
-                new ShardSamples(
-                    latents,
-                    code => (order.Code(images[(int)domain], code), order.Code(latents, code)),
-                    () => (EstimateLatents(domain, order.Queries(images[(int)domain])), order.Queries(latents))
-                )
-            )!;
-    }
-
-    /// <summary>
-    /// Returns the loss terms. Each is the sum of two means, one for each direction of translation. For mode seeking, it's the sum of two ratios.
-    /// </summary>
-    public IReadOnlyList<LossTerm> Terms(Tensor statistics)
-    {
-        var samples = statistics[Samples];
-        List<LossTerm> losses = [new("loss_adv_random", 1, Layers.Mean(statistics[Adversarial], samples))];
-        if (terms.Length > 0)
-        {
-            losses.AddRange(
-                terms.Losses(
-                    statistics.narrow(0, Diversity, terms.Length),
-                    statistics.narrow(0, Diversity + terms.Length, terms.Length)
-                )
-            );
-        }
-
-        using var elements = (config.Model.Channels * config.Model.ImageSize.Pixels).ToScalar();
-        if (config.Unpaired!.Reconstruction == Reconstruction.Cycle)
-        {
-            losses.Add(
-                new(
-                    MetricNames.LossCycle,
-                    config.Unpaired.LambdaL1,
-                    Layers.Mean(statistics[Cycle].div(elements), samples)
-                )
-            );
-        }
-
-        if (config.Unpaired.LambdaIdentity > 0)
-        {
-            losses.Add(
-                new(
-                    MetricNames.LossIdentity,
-                    config.Unpaired.IdentityWeight,
-                    Layers.Mean(statistics[Identity].div(elements), samples)
-                )
-            );
-        }
-
-        return losses;
-    }
-
-    /// <summary>
-    /// Returns the sum of the generator's adversarial losses on the images of the queries and of the second codes. If discriminators don't see
-    /// second codes, the first negatives take their place, as in DivCo's released code. They are random latents too.
-    /// </summary>
-    private Tensor AdversarialLossSum(Domain domain, Tensor images, LatentRows order)
-    {
-        var rows =
-            order.Second != SecondCode.Judged && order.Contrasted > 0
-                ? cat([order.Queries(images), images.narrow(0, 2 * order.Samples, order.Samples)])
-                : order.DiscriminatorRows(images);
-        return MultiScaleLoss.Sum(
-            networks.Discriminators.ForwardRandom(domain, networks.DiscriminatorParameters.Constants, rows),
-            adversarial.Generator
-        );
-    }
-
-    /// <summary>Estimates the latents of the images that were generated with the queries.</summary>
-    private Tensor EstimateLatents(Domain domain, Tensor queries) =>
-        AttributeEncoder.Forward(networks.AttributeEncoderParameters!.Constants, domain, queries).Mean;
+    private Tensor EstimateLatents(Domain domain, Tensor images) =>
+        AttributeEncoder.Forward(networks.AttributeEncoderParameters!.Constants, domain, images).Mean;
 }

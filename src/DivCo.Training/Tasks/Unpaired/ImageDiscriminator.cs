@@ -70,14 +70,13 @@ internal sealed class ImageDiscriminator
 
 /// <summary>One image discriminator, the images that it is trained on, and the name of its loss.</summary>
 /// <param name="Name">Name of the metric that reports the loss.</param>
-/// <param name="Maps">Returns the discriminator's logits for images, given its parameters.</param>
 /// <param name="Images">
 /// Returns the real and generated images of a shard. If a sample has two latents, the images of all first latents come before those of all second
 /// latents.
 /// </param>
 internal sealed record DiscriminatorLoss(
     string Name,
-    Func<IReadOnlyDictionary<string, Tensor>, Tensor, IReadOnlyList<Tensor>> Maps,
+    ImageDiscriminator Network,
     Func<int, (Tensor Reals, Tensor Fakes)> Images
 );
 
@@ -87,31 +86,18 @@ internal sealed record DiscriminatorLoss(
 /// </summary>
 internal sealed class DomainDiscriminators
 {
-    private readonly ImageDiscriminator[] _random;
-    private readonly ImageDiscriminator[] _encoded;
-
     public DomainDiscriminators(ModelConfig model, bool encoded)
     {
-        _random = [new(model, "discriminator_a2"), new(model, "discriminator_b2")];
-        _encoded = encoded ? [new(model, "discriminator_a"), new(model, "discriminator_b")] : [];
-        Parameters = new TensorLayout(_encoded.Concat(_random).SelectMany(network => network.Parameters));
+        Random = [new(model, "discriminator_a2"), new(model, "discriminator_b2")];
+        Encoded = encoded ? [new(model, "discriminator_a"), new(model, "discriminator_b")] : [];
+        Parameters = new TensorLayout(Encoded.Concat(Random).SelectMany(network => network.Parameters));
     }
 
     public TensorLayout Parameters { get; }
 
-    /// <summary>Computes the logits of images that were generated with the encoded attributes of other images.</summary>
-    /// <returns>Logits of each scale, [rows, 1, h, w].</returns>
-    public IReadOnlyList<Tensor> ForwardEncoded(
-        Domain domain,
-        IReadOnlyDictionary<string, Tensor> parameters,
-        Tensor images
-    ) => _encoded[(int)domain].Forward(parameters, images);
+    /// <summary>The discriminators of images that were generated with the encoded attributes of other images, by domain.</summary>
+    public ImageDiscriminator[] Encoded { get; }
 
-    /// <summary>Computes the logits of images that were generated with random latents.</summary>
-    /// <returns>Logits of each scale, [rows, 1, h, w].</returns>
-    public IReadOnlyList<Tensor> ForwardRandom(
-        Domain domain,
-        IReadOnlyDictionary<string, Tensor> parameters,
-        Tensor images
-    ) => _random[(int)domain].Forward(parameters, images);
+    /// <summary>The discriminators of images that were generated with random latents, by domain.</summary>
+    public ImageDiscriminator[] Random { get; }
 }

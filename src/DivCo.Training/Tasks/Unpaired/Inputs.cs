@@ -1,4 +1,3 @@
-using DivCo.Collectives.Shards;
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -128,32 +127,27 @@ internal static class EncoderCall
 /// A batch has twice as many images of each domain as the step has conditions. The first half is translated. The second half provides real images for
 /// the discriminators that rate images with random latents.
 /// </remarks>
-internal sealed class StepInputs(
-    TrainingConfig config,
-    ImageDomains dataset,
-    ShardGrid grid,
-    UnpairedNetworks networks,
-    InputFeed feed
-)
+internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEncoder encoder)
 {
-    private readonly DomainBatches _images = new(config, dataset);
-    private readonly int _batches = Math.Max(1, config.Unpaired!.ContentUpdates);
-    private readonly PhiloxStream _contentNoise = new(config.Seed, StreamPurpose.ContentNoise);
-    private readonly PhiloxStream _attributeNoise = new(config.Seed, StreamPurpose.PosteriorNoise);
-    private readonly Dictionary<int, Tensor> _noiseOnDevice = [];
+    private readonly DomainBatches _images = new(task.Config, dataset);
+    private readonly int _batches = Math.Max(1, task.Config.Unpaired!.ContentUpdates);
+    private readonly ShardLatents _judged = task.Latents.OnlyJudged();
 
-    /// <summary>Number of samples in a slice. The batch is divided into <c>shards.data</c> slices of equal size.</summary>
-    public int Samples { get; } = config.BatchSize / grid.Data;
+    /// <inheritdoc cref="ShardLatents.Samples"/>
+    public int Samples => task.Latents.Samples;
 
     /// <summary>
     /// Number of the last batch of the step, whose images are translated. The earlier batches are used only by the content discriminator.
     /// </summary>
     private int Last => _batches - 1;
 
-    public int SliceOf(int shard) => grid.SliceOf(shard);
+    public int SliceOf(int shard) => task.Grid.SliceOf(shard);
 
-    /// <summary>Returns true if the shard holds the queries of its slice. The other shards of the slice hold only negatives.</summary>
-    public bool HoldsQueries(int shard) => grid.NegativeOf(shard) == 0;
+    /// <summary>
+    /// Returns the queries of a shard, followed by the second codes if discriminators judge them. Only valid for shards that hold queries.
+    /// </summary>
+    /// <returns>[samples, latent dim], or [2 * samples, latent dim] with second codes.</returns>
+    public Tensor JudgedLatents(int shard) => task.DrawLatents(_judged, shard);
 
     /// <summary>Returns the images that are translated.</summary>
     /// <returns>[samples, C, H, W].</returns>
@@ -161,7 +155,7 @@ internal sealed class StepInputs(
 
     /// <summary>Returns real images for the discriminators that rate images with random latents. Nothing else uses these images.</summary>
     /// <returns>[samples, C, H, W].</returns>
-    public Tensor OtherImages(Domain domain, int slice) => Images(domain, Last, slice, config.BatchSize);
+    public Tensor OtherImages(Domain domain, int slice) => Images(domain, Last, slice, task.Config.BatchSize);
 
     /// <summary>Returns the images that only one update of the content discriminator uses.</summary>
     /// <param name="update">Number of the content update within the step, from 0.</param>
@@ -173,90 +167,50 @@ internal sealed class StepInputs(
     /// <returns>Standard normal noise in the shape of the contents.</returns>
     public Tensor ContentNoise(Domain domain, int call, int slice)
     {
-        var (channels, size) = (networks.ContentEncoder.Channels, networks.ContentEncoder.Size);
-        return networks.Device.KeepsInputs
-            ? NoiseOnDevice(slice, checked((int)(channels * size.Pixels)))[Index(domain, call)]
-                .view(Samples, channels, size.Height, size.Width)
-                .to(networks.Type)
-            : Noise(_contentNoise, domain, call, slice, size.Shape(channels));
+        var shape = encoder.Size.Shape(encoder.Channels);
+        if (!task.Device.KeepsInputs)
+        {
+            return task.DrawNoise(StreamPurpose.ContentNoise, slice, Index(domain, call), shape);
+        }
+
+        var all = task.Cache(shard: null, ("noise", slice), () => DrawOnDevice(slice));
+        return all[Index(domain, call)].view([Samples, .. shape]).to(task.Type);
     }
 
     /// <summary>Returns the noise with which latents are drawn from the encoded attribute distributions of a slice's images.</summary>
     /// <param name="call">One of the constants of <see cref="EncoderCall"/>.</param>
     /// <returns>Standard normal noise, [samples, latent dim].</returns>
     public Tensor AttributeNoise(Domain domain, int call, int slice) =>
-        Noise(_attributeNoise, domain, call, slice, config.Model.LatentDim);
-
-    /// <summary>Frees the noise that was drawn on the device in this step.</summary>
-    public void ReleaseNoise()
-    {
-        foreach (var noise in _noiseOnDevice.Values)
-        {
-            noise.Dispose();
-        }
-
-        _noiseOnDevice.Clear();
-    }
+        task.DrawNoise(StreamPurpose.PosteriorNoise, slice, Index(domain, call), task.LatentDim);
 
     /// <summary>
     /// Returns the content noise of all calls in this step. All of it is drawn at once, because each draw launches about 150 kernels, whatever its
     /// size.
     /// </summary>
     /// <returns>[domains and calls, samples, length], in the order of <see cref="Index"/>.</returns>
-    private Tensor NoiseOnDevice(int slice, int length)
+    private Tensor DrawOnDevice(int slice)
     {
-        if (!_noiseOnDevice.TryGetValue(slice, out var noise))
-        {
-            using var scope = NewDisposeScope();
-            var step = feed.GetOrCreate("step", step => [ComputeDevice.Cpu.From<long>([step])])[0];
-            var calls = EncoderCall.FirstContentUpdate + Last;
-            noise = DeviceNoise
-                .Draw(
-                    networks.Device,
-                    config.Seed,
-                    StreamPurpose.ContentNoise,
-                    step,
-                    slice * Samples,
-                    Samples,
-                    indices: 2 * calls,
-                    length
-                )
-                .DetachFromDisposeScope();
-            _noiseOnDevice.Add(slice, noise);
-        }
-
-        return noise;
+        using var scope = NewDisposeScope();
+        var step = task.Inputs.GetOrCreate("step", step => [ComputeDevice.Cpu.From<long>([step])])[0];
+        return DeviceNoise
+            .Draw(
+                task.Device,
+                task.Config.Seed,
+                StreamPurpose.ContentNoise,
+                step,
+                slice * Samples,
+                Samples,
+                indices: 2 * (EncoderCall.FirstContentUpdate + Last),
+                length: checked((int)(encoder.Channels * encoder.Size.Pixels))
+            )
+            .DetachFromDisposeScope();
     }
 
     /// <summary>Returns the index that selects a call's noise in the random stream.</summary>
     private static int Index(Domain domain, int call) => (2 * call) + (int)domain;
 
     private Tensor Images(Domain domain, int number, int slice, int first) =>
-        feed.GetOrCreate(("images", domain, number, slice, first), step =>
-                [_images.Read(domain, checked((step * _batches) + number), first + (slice * Samples), Samples)]
-            )[0]
-            .to(networks.Type);
-
-    private Tensor Noise(PhiloxStream stream, Domain domain, int call, int slice, params long[] shape) =>
-        feed.GetOrCreate((stream, domain, call, slice), step => [Fill(step, stream, domain, call, slice, shape)])[0]
-            .to(networks.Type);
-
-    private Tensor Fill(int step, PhiloxStream stream, Domain domain, int call, int slice, long[] shape)
-    {
-        var noise = new HostTensor<float>([Samples, .. shape]);
-        var values = noise.Values;
-        var length = values.Length / Samples;
-        for (var i = 0; i < Samples; i++)
-        {
-            LatentAugmentation.DrawNormals(
-                stream,
-                step,
-                (slice * Samples) + i,
-                Index(domain, call),
-                values.Slice(i * length, length)
-            );
-        }
-
-        return noise.Tensor;
-    }
+        task.DrawInput(("images", domain, number, slice, first), step =>
+            _images.Read(domain, checked((step * _batches) + number), first + (slice * Samples), Samples)
+        );
 }

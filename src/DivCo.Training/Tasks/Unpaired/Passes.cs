@@ -1,58 +1,8 @@
-using DivCo.Collectives.Shards;
-using DivCo.Training.Config;
+using DivCo.Training.Data;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks.Unpaired;
-
-/// <summary>The random latents of a shard as tensors. Both directions of translation share them.</summary>
-internal sealed class ShardCodes(
-    TrainingConfig config,
-    DiversityTerms terms,
-    ShardGrid grid,
-    UnpairedNetworks networks,
-    InputFeed feed
-)
-{
-    private readonly ShardLatents _latents = new(config, grid, terms.Contrast is not null, SecondCodeOf(config, terms));
-    private readonly ShardLatents _random = new(
-        config,
-        grid,
-        contrasts: false,
-        SecondCodeOf(config, terms) == SecondCode.Judged ? SecondCode.Judged : SecondCode.None
-    );
-
-    /// <inheritdoc cref="GanUpdate.ContrastShare"/>
-    public double ContrastShare => _latents.ContrastShareAt(feed.Step);
-
-    /// <inheritdoc cref="ShardLatents.ContrastedAt"/>
-    public int ContrastedAt(int step) => _latents.ContrastedAt(step);
-
-    /// <summary>Returns the order of the shard's latents in this step.</summary>
-    public LatentRows RowsOf(int shard) => _latents.RowsAt(feed.Step, shard);
-
-    /// <summary>
-    /// Returns the queries of a shard, followed by the second codes if discriminators judge them. <see cref="All"/> contains the same latents.
-    /// Only valid for shards that hold queries.
-    /// </summary>
-    /// <returns>[samples, latent dim], or [2 * samples, latent dim] with second codes.</returns>
-    public Tensor Random(int shard) => Filled(_random, shard);
-
-    /// <summary>Returns all latents of a shard.</summary>
-    /// <returns>[rows, latent dim], in the order of <see cref="RowsOf"/>.</returns>
-    public Tensor All(int shard) => Filled(_latents, shard);
-
-    /// <summary>
-    /// Returns the use of second codes. With the contrastive term, the generator is judged on two images of each sample. Without <c>extra_code</c>,
-    /// the second image is the first negative. If some samples have no negatives, a second code takes its place.
-    /// </summary>
-    private static SecondCode SecondCodeOf(TrainingConfig config, DiversityTerms terms) =>
-        config.ContrastEvery > 1 ? SecondCode.Judged : terms.SecondCode;
-
-    private Tensor Filled(ShardLatents latents, int shard) =>
-        feed.GetOrCreate((latents, shard), step => [latents.Draw(latents.RowsAt(step, shard), step, shard).Tensor])[0]
-            .to(networks.Type);
-}
 
 /// <summary>Translates images of one domain to the other: keeps their content and takes the appearance from latents.</summary>
 internal static class Translation
@@ -90,6 +40,10 @@ internal static class Translation
     }
 
     public static Domain OtherDomain(Domain domain) => (Domain)(1 - (int)domain);
+
+    /// <summary>Returns the domain to which the image of a condition is translated.</summary>
+    public static Domain TargetOf(ImageDomains domains, int condition) =>
+        condition < domains.CountA ? Domain.B : Domain.A;
 }
 
 /// <summary>
@@ -106,11 +60,11 @@ internal sealed class AttributePass : IDisposable
     private readonly int _slice;
     private readonly DomainImages[] _domains;
 
-    public AttributePass(UnpairedNetworks networks, StepInputs inputs, ShardCodes codes, int shard)
+    public AttributePass(UnpairedNetworks networks, StepInputs inputs, int shard)
     {
         using var scope = NewDisposeScope();
         (_networks, _inputs, _slice) = (networks, inputs, inputs.SliceOf(shard));
-        var latents = codes.Random(shard);
+        var latents = inputs.JudgedLatents(shard);
         var reals = Array.ConvertAll(_both, domain => inputs.Images(domain, _slice));
         var own = Array.ConvertAll(_both, domain => Encode(domain, reals[(int)domain], EncoderCall.Originals));
         var made = Array.ConvertAll(_both, domain =>
@@ -163,7 +117,7 @@ internal sealed class AttributePass : IDisposable
             content,
             mean,
             logVariance,
-            AttributeEncoder.Sample(mean, logVariance, _inputs.AttributeNoise(domain, call, _slice))
+            GaussianPrior.Sample(mean, logVariance, _inputs.AttributeNoise(domain, call, _slice))
         );
     }
 

@@ -61,11 +61,8 @@ internal sealed class TranslationUpdate(
     /// </summary>
     private Tensor OfDomain(Domain domain, DomainImages pass)
     {
-        var maps = networks.Discriminators.ForwardEncoded(
-            domain,
-            networks.DiscriminatorParameters.Constants,
-            pass.Translated
-        );
+        var discriminator = networks.Discriminators.Encoded[(int)domain];
+        var maps = discriminator.Forward(networks.DiscriminatorParameters.Constants, pass.Translated);
         var content = networks.ContentDiscriminator.Forward(
             networks.ContentDiscriminatorParameters!.Constants,
             pass.Content

@@ -1,35 +1,22 @@
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks.Unpaired;
 
-internal sealed class UnpairedNetworks : IDisposable
+internal sealed class UnpairedNetworks
 {
-    /// <param name="device">Device that holds all tensors.</param>
-    /// <param name="type">The type of all tensors: float32 for training, float64 to check arithmetic.</param>
-    public UnpairedNetworks(TrainingConfig config, ComputeDevice device, ScalarType type)
+    public UnpairedNetworks(GanTask task)
     {
-        (Device, Type) = (device, type);
-        var model = config.Model;
+        var (model, encoded) = (task.Config.Model, task.Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle);
         ContentEncoder = new ContentEncoder(model);
         ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Size.Shorter);
-        var encoded = config.Unpaired!.Reconstruction == Reconstruction.CrossCycle;
         Discriminators = new DomainDiscriminators(model, encoded);
-        ContentEncoderParameters = new FlatTensors(ContentEncoder.Parameters, device, type);
-        AttributeEncoderParameters = encoded
-            ? new FlatTensors(new AttributeEncoder(model).Parameters, device, type)
-            : null;
-        GeneratorParameters = new FlatTensors(new Generator(model).Parameters, device, type);
-        DiscriminatorParameters = new FlatTensors(Discriminators.Parameters, device, type);
-        ContentDiscriminatorParameters = encoded
-            ? new FlatTensors(ContentDiscriminator.Parameters, device, type)
-            : null;
+        ContentEncoderParameters = task.Allocate(ContentEncoder.Parameters);
+        AttributeEncoderParameters = encoded ? task.Allocate(new AttributeEncoder(model).Parameters) : null;
+        GeneratorParameters = task.Allocate(new Generator(model).Parameters);
+        DiscriminatorParameters = task.Allocate(Discriminators.Parameters);
+        ContentDiscriminatorParameters = encoded ? task.Allocate(ContentDiscriminator.Parameters) : null;
     }
-
-    public ComputeDevice Device { get; }
-
-    public ScalarType Type { get; }
 
     public ContentEncoder ContentEncoder { get; }
 
@@ -48,24 +35,4 @@ internal sealed class UnpairedNetworks : IDisposable
 
     /// <summary>Parameters of the content discriminator. Null with cycle reconstruction, which doesn't use this network.</summary>
     public FlatTensors? ContentDiscriminatorParameters { get; }
-
-    public IReadOnlyList<FlatTensors> State =>
-        [
-            .. new[]
-            {
-                ContentEncoderParameters,
-                AttributeEncoderParameters,
-                GeneratorParameters,
-                DiscriminatorParameters,
-                ContentDiscriminatorParameters,
-            }.OfType<FlatTensors>(),
-        ];
-
-    public void Dispose()
-    {
-        foreach (var tensors in State)
-        {
-            tensors.Dispose();
-        }
-    }
 }

@@ -1,4 +1,3 @@
-using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Torch;
@@ -17,109 +16,46 @@ namespace DivCo.Training.Tasks.Unpaired;
 /// update trains the content encoder and the generator on images with random latents. With cycle reconstruction, a step trains only the image
 /// discriminators, and then the content encoder and the generator on images with random latents.
 /// </remarks>
-internal sealed class UnpairedTask : DomainTask
+internal sealed class UnpairedTask : GanTask
 {
-    private readonly TrainingConfig _config;
+    private readonly ImageDomains _domains;
     private readonly UnpairedNetworks _networks;
     private readonly StepInputs _inputs;
-    private readonly ShardCodes _codes;
-    private readonly DiversityTerms _terms;
-    private readonly Dictionary<int, AttributePass> _passes = [];
 
-    /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
+    /// <inheritdoc/>
     public UnpairedTask(TrainingConfig config, ImageDomains dataset, ComputeDevice device, ScalarType? type = null)
-        : base(dataset, device)
+        : base(config, dataset, device, type)
     {
-        _config = config;
-        Grid = new ShardGrid(config.DataShards, config.NegativeShards);
-        _networks = new UnpairedNetworks(config, device, type ?? float32);
-        _inputs = new StepInputs(config, dataset, Grid, _networks, Inputs);
-        _terms = new DiversityTerms(config);
-        _codes = new ShardCodes(config, _terms, Grid, _networks, Inputs);
-        var adversarial = new AdversarialLoss(config.Adversarial);
-        var diversity = new DiversityUpdate(config, _networks, _inputs, _codes, _terms, adversarial);
-        Updates =
-            config.Unpaired!.Reconstruction == Reconstruction.Cycle
-                ?
-                [
-                    new ImageDiscriminatorUpdate(
-                        _networks,
-                        _inputs,
-                        adversarial,
-                        [RandomLoss(Domain.A, "loss_d_a2"), RandomLoss(Domain.B, "loss_d_b2")]
-                    ),
-                    diversity,
-                ]
-                :
-                [
-                    .. Enumerable
-                        .Range(0, config.Unpaired.ContentUpdates - 1)
-                        .Select(update => new ContentDiscriminatorUpdate(_networks, _inputs, shard =>
-                            ContentsOf(shard, update)
-                        )),
-                    new ImageDiscriminatorUpdate(
-                        _networks,
-                        _inputs,
-                        adversarial,
-                        [
-                            EncodedLoss(Domain.A, "loss_d_a"),
-                            EncodedLoss(Domain.B, "loss_d_b"),
-                            RandomLoss(Domain.A, "loss_d_a2"),
-                            RandomLoss(Domain.B, "loss_d_b2"),
-                        ]
-                    ),
-                    new ContentDiscriminatorUpdate(_networks, _inputs, shard =>
-                        (PassOf(shard)[Domain.A].Content, PassOf(shard)[Domain.B].Content)
-                    ),
-                    new TranslationUpdate(config, _networks, _inputs, adversarial, PassOf),
-                    diversity,
-                ];
-    }
-
-    public override ShardGrid Grid { get; }
-
-    public override IReadOnlyList<GanUpdate> Updates { get; }
-
-    public override IReadOnlyList<FlatTensors> State => _networks.State;
-
-    public override IReadOnlyList<FlatTensors> Generating =>
-        [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
-
-    public override int LatentDim => _config.Model.LatentDim;
-
-    public override void Begin(int step)
-    {
-        ReleasePasses();
-        _inputs.ReleaseNoise();
-        Inputs.Begin(step);
-    }
-
-    public override int KindOf(int step) => _codes.ContrastedAt(step);
-
-    public override void Release(int shard)
-    {
-        if (_passes.Remove(shard, out var pass))
+        // With the contrastive term, the generator is judged on two images of each sample. Without extra_code, the second image is the first
+        // negative. If some samples have no negatives, a second code takes its place.
+        if (config.ContrastEvery > 1)
         {
-            pass.Dispose();
+            Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, SecondCode.Judged);
         }
-    }
 
-    public override Tensor Generate(
-        IReadOnlyList<FlatTensors> state,
-        int condition,
-        Tensor latents,
-        Tensor? input = null
-    )
-    {
-        using var _ = no_grad();
-        using var scope = NewDisposeScope();
-        var encoder = state.Single(tensors => tensors.Layout == _networks.ContentEncoderParameters.Layout).Constants;
-        var generator = state.Single(tensors => tensors.Layout == _networks.GeneratorParameters.Layout).Constants;
-        input ??= ConditionImage(condition).unsqueeze(0);
-        return GenerateInCalls(_config.Model, Device.Upload(latents), rows =>
-                Translation.Generate(TargetOf(condition), encoder, generator, input, noise: null, rows)
-            )
-            .MoveToOuterDisposeScope();
+        (_domains, _networks) = (dataset, new UnpairedNetworks(this));
+        _inputs = new StepInputs(this, dataset, _networks.ContentEncoder);
+        Generating = [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
+        DiscriminatorLoss[] random = [RandomLoss(Domain.A, "loss_d_a2"), RandomLoss(Domain.B, "loss_d_b2")];
+        var diversity = new DiversityUpdate(this, _networks, _inputs);
+        if (config.Unpaired!.Reconstruction == Reconstruction.Cycle)
+        {
+            Updates = [new ImageDiscriminatorUpdate(_networks, _inputs, Adversarial, random), diversity];
+            return;
+        }
+
+        DiscriminatorLoss[] encoded = [EncodedLoss(Domain.A, "loss_d_a"), EncodedLoss(Domain.B, "loss_d_b")];
+        Updates =
+        [
+            .. from update in Enumerable.Range(0, config.Unpaired.ContentUpdates - 1)
+            select new ContentDiscriminatorUpdate(_networks, _inputs, shard => ContentsOf(shard, update)),
+            new ImageDiscriminatorUpdate(_networks, _inputs, Adversarial, [.. encoded, .. random]),
+            new ContentDiscriminatorUpdate(_networks, _inputs, shard =>
+                (PassOf(shard)[Domain.A].Content, PassOf(shard)[Domain.B].Content)
+            ),
+            new TranslationUpdate(config, _networks, _inputs, Adversarial, PassOf),
+            diversity,
+        ];
     }
 
     /// <summary>A content is a quarter as large as its image, and needs at least two pixels in each direction.</summary>
@@ -127,47 +63,41 @@ internal sealed class UnpairedTask : DomainTask
 
     public override Tensor? EncodeStyle(int condition, Tensor image) =>
         _networks.AttributeEncoderParameters is { } encoder
-            ? AttributeEncoder.Forward(encoder.Constants, TargetOf(condition), image).Mean
+            ? AttributeEncoder.Forward(encoder.Constants, Translation.TargetOf(_domains, condition), image).Mean
             : null;
 
-    public override void Dispose()
-    {
-        ReleasePasses();
-        _inputs.ReleaseNoise();
-        Inputs.Dispose();
-        _terms.Dispose();
-        _networks.Dispose();
-    }
+    protected override Tensor CallGenerator(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor input
+    ) =>
+        Translation.Generate(
+            Translation.TargetOf(_domains, condition),
+            Find(state, _networks.ContentEncoderParameters.Layout)!.Constants,
+            Find(state, _networks.GeneratorParameters.Layout)!.Constants,
+            input,
+            noise: null,
+            Device.Upload(latents)
+        );
 
     private DiscriminatorLoss EncodedLoss(Domain domain, string loss) =>
-        new(
-            loss,
-            (parameters, images) => _networks.Discriminators.ForwardEncoded(domain, parameters, images),
-            shard => (PassOf(shard)[domain].Reals, PassOf(shard)[domain].Translated)
+        new(loss, _networks.Discriminators.Encoded[(int)domain], shard =>
+            (PassOf(shard)[domain].Reals, PassOf(shard)[domain].Translated)
         );
 
     private DiscriminatorLoss RandomLoss(Domain domain, string loss) =>
-        new(
-            loss,
-            (parameters, images) => _networks.Discriminators.ForwardRandom(domain, parameters, images),
-            shard => (_inputs.OtherImages(domain, _inputs.SliceOf(shard)), Random(domain, shard))
+        new(loss, _networks.Discriminators.Random[(int)domain], shard =>
+            (_inputs.OtherImages(domain, _inputs.SliceOf(shard)), Random(domain, shard))
         );
 
-    private AttributePass PassOf(int shard)
-    {
-        if (!_passes.TryGetValue(shard, out var pass))
-        {
-            pass = new AttributePass(_networks, _inputs, _codes, shard);
-            _passes.Add(shard, pass);
-        }
-
-        return pass;
-    }
+    private AttributePass PassOf(int shard) =>
+        Cache(shard, nameof(AttributePass), () => new AttributePass(_networks, _inputs, shard));
 
     /// <summary>Returns images of a domain that were generated with random latents, as input for the discriminators.</summary>
     private Tensor Random(Domain domain, int shard)
     {
-        if (_config.Unpaired!.Reconstruction == Reconstruction.CrossCycle)
+        if (Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle)
         {
             return PassOf(shard)[domain].Random;
         }
@@ -180,7 +110,7 @@ internal sealed class UnpairedTask : DomainTask
             _networks.GeneratorParameters.Constants,
             _inputs.Images(other, slice),
             _inputs.ContentNoise(other, EncoderCall.Originals, slice),
-            _codes.Random(shard)
+            _inputs.JudgedLatents(shard)
         );
     }
 
@@ -201,15 +131,5 @@ internal sealed class UnpairedTask : DomainTask
                 )
                 .add(_inputs.ContentNoise(domain, EncoderCall.FirstContentUpdate + update, slice), Layers.One);
         }
-    }
-
-    private void ReleasePasses()
-    {
-        foreach (var pass in _passes.Values)
-        {
-            pass.Dispose();
-        }
-
-        _passes.Clear();
     }
 }

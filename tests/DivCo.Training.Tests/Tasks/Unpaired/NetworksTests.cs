@@ -1,4 +1,5 @@
 using DivCo.Training.Config;
+using DivCo.Training.Tasks;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -114,7 +115,7 @@ public sealed class NetworksTests
     {
         using var scope = NewDisposeScope();
         var (mean, logVariance, noise) = (Waves(2, 4), Waves(3, 4)[1..], Waves(4, 4)[2..]);
-        var latent = AttributeEncoder.Sample(mean, logVariance, noise)[1, 2].item<double>();
+        var latent = GaussianPrior.Sample(mean, logVariance, noise)[1, 2].item<double>();
         Assert.Equal(
             mean[1, 2].item<double>() + (noise[1, 2].item<double>() * Math.Exp(logVariance[1, 2].item<double>() / 2)),
             latent,
