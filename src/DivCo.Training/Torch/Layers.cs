@@ -23,13 +23,7 @@ internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool traini
 
     /// <summary>Returns the scale and bias of a normalisation layer. Empty if there is no normalisation.</summary>
     public static IEnumerable<TensorSpec> Parameters(Norm norm, string layer, long channels) =>
-        norm == Norm.None
-            ? []
-            :
-            [
-                new($"{layer}.weight", [channels], InitialValue.Constant(1)),
-                new($"{layer}.bias", [channels], InitialValue.Constant(0)),
-            ];
+        norm == Norm.None ? [] : Convolution.ScaleAndBias(layer, channels);
 
     /// <summary>Returns the running mean and variance of a batch norm layer. Empty for other norms.</summary>
     public static IEnumerable<TensorSpec> Statistics(Norm norm, string layer, long channels) =>
@@ -120,14 +114,14 @@ internal static class Convolution
     private const double WeightDeviation = 0.02;
 
     /// <summary>Returns weights initialised as in DCGAN (Radford et al., 2016), and biases with libtorch's default.</summary>
-    /// <param name="shape">
-    /// [out, in, k, k], or [in, out, k, k] for a transposed convolution. In both cases, libtorch computes fan-in from the second size and the kernel.
-    /// </param>
-    public static IEnumerable<TensorSpec> Parameters(string layer, long[] shape, long outputs) =>
-        [
-            new($"{layer}.weight", shape, InitialValue.Normal(WeightDeviation)),
-            new($"{layer}.bias", [outputs], InitialValue.Uniform(1 / Math.Sqrt(shape[1] * shape[2] * shape[3]))),
-        ];
+    /// <param name="shape">[out, in, k, k].</param>
+    public static IEnumerable<TensorSpec> Parameters(string layer, params long[] shape) =>
+        Create(layer, shape, outputs: shape[0]);
+
+    /// <inheritdoc cref="Parameters" path="/summary"/>
+    /// <param name="shape">[in, out, k, k].</param>
+    public static IEnumerable<TensorSpec> Transposed(string layer, params long[] shape) =>
+        Create(layer, shape, outputs: shape[1]);
 
     /// <summary>Returns weights initialised as in BicycleGAN (Zhu et al., NeurIPS 2017), xavier-normal with gain 0.02, and biases 0.</summary>
     /// <param name="shape">
@@ -152,11 +146,11 @@ internal static class Convolution
     /// <summary>Returns the parameters of the two convolutions of a residual block.</summary>
     public static IEnumerable<TensorSpec> Residual(string block, long channels) =>
         from layer in (int[])[1, 2]
-        from tensor in Parameters($"{block}.layer{layer}", [channels, channels, 3, 3], channels)
+        from tensor in Parameters($"{block}.layer{layer}", channels, channels, 3, 3)
         select tensor;
 
-    /// <summary>Returns the scale and bias of a layer norm, one of each per channel.</summary>
-    public static IEnumerable<TensorSpec> LayerNorm(string layer, long channels) =>
+    /// <summary>Returns the scale and bias of a norm, one of each per channel.</summary>
+    public static IEnumerable<TensorSpec> ScaleAndBias(string layer, long channels) =>
         [
             new($"{layer}.weight", [channels], InitialValue.Constant(1)),
             new($"{layer}.bias", [channels], InitialValue.Constant(0)),
@@ -168,6 +162,13 @@ internal static class Convolution
         var bound = InitialValue.Uniform(1 / Math.Sqrt(inputs));
         return [new($"{layer}.weight", [outputs, inputs], bound), new($"{layer}.bias", [outputs], bound)];
     }
+
+    // libtorch computes fan-in from the second size and the kernel, also for a transposed convolution.
+    private static IEnumerable<TensorSpec> Create(string layer, long[] shape, long outputs) =>
+        [
+            new($"{layer}.weight", shape, InitialValue.Normal(WeightDeviation)),
+            new($"{layer}.bias", [outputs], InitialValue.Uniform(1 / Math.Sqrt(shape[1] * shape[2] * shape[3]))),
+        ];
 }
 
 /// <summary>The layers of our networks, as functions of named parameters: LAYER.weight and LAYER.bias.</summary>
@@ -216,6 +217,15 @@ internal static class Layers
     /// is a vector, the result is a vector of means.
     /// </summary>
     public static Tensor Mean(Tensor sum, Tensor count) => sum / count.detach();
+
+    /// <summary>Appends latents [rows, latent dim] to feature maps. Each element of a latent becomes a map with this value in every pixel.</summary>
+    public static Tensor AppendLatents(Tensor maps, Tensor latents)
+    {
+        var (rows, dim) = (latents.shape[0], latents.shape[1]);
+        return dim == 0
+            ? maps
+            : cat([maps, latents.view(rows, dim, 1, 1).expand(rows, dim, maps.shape[2], maps.shape[3])], 1);
+    }
 
     public static Tensor LeakyRelu(Tensor x) => x.leaky_relu(Slope);
 

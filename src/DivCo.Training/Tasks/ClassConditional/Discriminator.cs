@@ -1,7 +1,6 @@
 using System.Numerics;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
@@ -14,7 +13,6 @@ namespace DivCo.Training.Tasks.ClassConditional;
 internal sealed class Discriminator : IDiscriminator
 {
     private const string Prefix = "discriminator";
-    private static readonly Scalar Slope = 0.2.ToScalar();
 
     private readonly ModelConfig _model;
     private readonly long[] _channels;
@@ -23,34 +21,16 @@ internal sealed class Discriminator : IDiscriminator
     {
         _model = model;
         _channels = [model.Channels + classes, .. CountMaps(model)];
-        Parameters = new TensorLayout(
-            Layers
-                .SelectMany(layer =>
-                    (IEnumerable<TensorSpec>)
-                        [
-                            .. Convolution.Parameters(
-                                Layer(layer),
-                                [_channels[layer], _channels[layer - 1], 4, 4],
-                                _channels[layer]
-                            ),
-                            .. layer == 1
-                                ? []
-                                : NormLayers.Parameters(model.Norm, $"{Layer(layer)}.norm", _channels[layer]),
-                        ]
-                )
-                .Concat(Convolution.Parameters(Layer(_channels.Length), [1, .. TrunkShape], 1))
-        );
+        var last = _channels.Length;
+        Parameters = new TensorLayout([
+            .. Layers.SelectMany(i => Convolution.Parameters(Layer(i), _channels[i], _channels[i - 1], 4, 4)),
+            .. Layers.Skip(1).SelectMany(i => NormLayers.Parameters(model.Norm, $"{Layer(i)}.norm", _channels[i])),
+            .. Convolution.Parameters(Layer(last), [1, .. TrunkShape]),
+        ]);
+        var vectors = Layers.Append(last).Select(i => SpectralNorm.Vector(Layer(i), i == last ? 1 : _channels[i]));
         Statistics = new TensorLayout([
-            .. Layers
-                .Where(layer => layer > 1)
-                .SelectMany(layer => NormLayers.Statistics(model.Norm, $"{Layer(layer)}.norm", _channels[layer])),
-            .. model.SpectralNorm
-                ? Layers
-                    .Append(_channels.Length)
-                    .Select(layer =>
-                        SpectralNorm.Vector(Layer(layer), layer == _channels.Length ? 1 : _channels[layer])
-                    )
-                : [],
+            .. Layers.Skip(1).SelectMany(i => NormLayers.Statistics(model.Norm, $"{Layer(i)}.norm", _channels[i])),
+            .. model.SpectralNorm ? vectors : [],
         ]);
     }
 
@@ -104,7 +84,7 @@ internal sealed class Discriminator : IDiscriminator
         foreach (var layer in Layers.Skip(1))
         {
             x = functional.conv2d(
-                x.leaky_relu(Slope),
+                Torch.Layers.LeakyRelu(x),
                 Weight(parameters, statistics, layer),
                 parameters[$"{Layer(layer)}.bias"],
                 [2, 2],
@@ -113,7 +93,7 @@ internal sealed class Discriminator : IDiscriminator
             x = norms.Apply($"{Layer(layer)}.norm", parameters, x);
         }
 
-        return x.leaky_relu(Slope);
+        return Torch.Layers.LeakyRelu(x);
     }
 
     /// <summary>

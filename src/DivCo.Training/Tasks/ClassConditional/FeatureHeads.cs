@@ -22,16 +22,14 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
     /// <summary>Layout of the projection's weights. They are drawn once and never trained, so weight decay doesn't change them either.</summary>
     public TensorLayout Frozen { get; } =
         new(
-            head == EncoderHead.None
-                ? []
-                : Convolution.Parameters(Projection, [model.FeatureDim, .. encoded ?? trunk], model.FeatureDim)
+            head == EncoderHead.None ? [] : Convolution.Parameters(Projection, [model.FeatureDim, .. encoded ?? trunk])
         );
 
     /// <summary>
     /// Layout of the weights that estimate latents. They are trained with the generator. The weights of the trunk get no gradient from the estimate.
     /// </summary>
     public TensorLayout LatentHeadParameters { get; } =
-        new(Convolution.Parameters(LatentHead, [model.LatentDim, .. trunk], model.LatentDim));
+        new(Convolution.Parameters(LatentHead, [model.LatentDim, .. trunk]));
 
     /// <summary>F: number of features of an image.</summary>
     public int FeatureLength =>

@@ -22,25 +22,15 @@ internal sealed class Generator : IGenerator
         var maps = Discriminator.CountMaps(model);
         _channels = [model.LatentDim + classes, .. Enumerable.Reverse(maps), model.Channels];
         var first = model.ImageSize.Halve(maps.Length);
-        Parameters = new TensorLayout(
-            Layers.SelectMany(layer =>
-                (IEnumerable<TensorSpec>)
-                    [
-                        .. Convolution.Parameters(
-                            $"{Prefix}.layer{layer}",
-                            [_channels[layer - 1], .. (layer == 1 ? first : 4).Shape(_channels[layer])],
-                            _channels[layer]
-                        ),
-                        .. IsLast(layer)
-                            ? []
-                            : NormLayers.Parameters(model.Norm, $"{Prefix}.layer{layer}.norm", _channels[layer]),
-                    ]
-            )
-        );
+        var normed = Layers.SkipLast(1);
+        Parameters = new TensorLayout([
+            .. Layers.SelectMany(i =>
+                Convolution.Transposed(Layer(i), [_channels[i - 1], .. (i == 1 ? first : 4).Shape(_channels[i])])
+            ),
+            .. normed.SelectMany(i => NormLayers.Parameters(model.Norm, $"{Layer(i)}.norm", _channels[i])),
+        ]);
         Statistics = new TensorLayout(
-            Layers
-                .Where(layer => !IsLast(layer))
-                .SelectMany(layer => NormLayers.Statistics(model.Norm, $"{Prefix}.layer{layer}.norm", _channels[layer]))
+            normed.SelectMany(i => NormLayers.Statistics(model.Norm, $"{Layer(i)}.norm", _channels[i]))
         );
     }
 
@@ -61,7 +51,7 @@ internal sealed class Generator : IGenerator
         var x = cat([latents, labels], 1).view(latents.shape[0], -1, 1, 1);
         foreach (var layer in Layers)
         {
-            var name = $"{Prefix}.layer{layer}";
+            var name = Layer(layer);
             x =
                 layer == 1
                     ? functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
@@ -71,11 +61,11 @@ internal sealed class Generator : IGenerator
                         x,
                         size: _model.ImageSize.Halve(_channels.Length - 1 - layer)
                     );
-            x = IsLast(layer) ? x.tanh() : norms.Apply($"{name}.norm", parameters, x).relu();
+            x = layer == _channels.Length - 1 ? x.tanh() : norms.Apply($"{name}.norm", parameters, x).relu();
         }
 
         return x;
     }
 
-    private bool IsLast(int layer) => layer == _channels.Length - 1;
+    private static string Layer(int layer) => $"{Prefix}.layer{layer}";
 }

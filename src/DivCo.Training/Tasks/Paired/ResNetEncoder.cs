@@ -2,7 +2,6 @@ using System.Numerics;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
-using static TorchSharp.torch.nn;
 
 namespace DivCo.Training.Tasks.Paired;
 
@@ -47,8 +46,7 @@ internal sealed class ResNetEncoder(ModelConfig model)
         var pooled = Layers.PoolToGrid(Layers.LeakyRelu(x), cells: 1).flatten(1);
         return (Linear("mean"), Linear("log_variance"));
 
-        Tensor Linear(string head) =>
-            functional.linear(pooled, parameters[$"{Prefix}.{head}.weight"], parameters[$"{Prefix}.{head}.bias"]);
+        Tensor Linear(string head) => Layers.Linear(parameters, $"{Prefix}.{head}", pooled);
     }
 
     private static IEnumerable<TensorSpec> BlockParameters(string block, long outputs, long inputs) =>

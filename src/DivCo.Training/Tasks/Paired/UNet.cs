@@ -103,9 +103,7 @@ internal sealed class UNet(ModelConfig model)
 
     private static Tensor Halve(IReadOnlyDictionary<string, Tensor> parameters, int level, Tensor x, Tensor latents)
     {
-        var (rows, dim) = (latents.shape[0], latents.shape[1]);
-        var joined =
-            dim == 0 ? x : cat([x, latents.view(rows, dim, 1, 1).expand(rows, dim, x.shape[2], x.shape[3])], 1);
+        var joined = Layers.AppendLatents(x, latents);
         return Layers.Convolve(parameters, Down(level), level == 1 ? joined : Layers.LeakyRelu(joined), stride: 2);
     }
 

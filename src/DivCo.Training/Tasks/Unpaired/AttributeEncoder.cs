@@ -37,8 +37,8 @@ internal sealed class AttributeEncoder
 
         var pooled = functional.adaptive_avg_pool2d(x.leaky_relu(Layers.Slope), [1, 1]).flatten(1);
         return (
-            Linear(parameters, $"{Name(domain)}.mean", pooled),
-            Linear(parameters, $"{Name(domain)}.log_variance", pooled)
+            Layers.Linear(parameters, $"{Name(domain)}.mean", pooled),
+            Layers.Linear(parameters, $"{Name(domain)}.log_variance", pooled)
         );
     }
 
@@ -53,38 +53,25 @@ internal sealed class AttributeEncoder
             .add(shortcut, Layers.One);
     }
 
-    private static Tensor Linear(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>
-        functional.linear(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]);
-
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";
+
+    private static IEnumerable<TensorSpec> BlockParameters(string block, long outputs, long inputs) =>
+        [
+            .. Convolution.Parameters($"{block}.layer1", inputs, inputs, 3, 3),
+            .. Convolution.Parameters($"{block}.layer2", outputs, inputs, 3, 3),
+            .. Convolution.Parameters($"{block}.shortcut", outputs, inputs, 1, 1),
+        ];
 
     private static IEnumerable<TensorSpec> Own(Domain domain, ModelConfig model)
     {
         long Channels(int block) => model.Width * (block + 1L);
         return
         [
-            .. Convolution.Parameters($"{Name(domain)}.layer1", [model.Width, model.Channels, 4, 4], model.Width),
+            .. Convolution.Parameters($"{Name(domain)}.layer1", model.Width, model.Channels, 4, 4),
             .. Enumerable
                 .Range(1, Blocks)
                 .SelectMany(block =>
-                    (IEnumerable<TensorSpec>)
-                        [
-                            .. Convolution.Parameters(
-                                $"{Name(domain)}.block{block}.layer1",
-                                [Channels(block - 1), Channels(block - 1), 3, 3],
-                                Channels(block - 1)
-                            ),
-                            .. Convolution.Parameters(
-                                $"{Name(domain)}.block{block}.layer2",
-                                [Channels(block), Channels(block - 1), 3, 3],
-                                Channels(block)
-                            ),
-                            .. Convolution.Parameters(
-                                $"{Name(domain)}.block{block}.shortcut",
-                                [Channels(block), Channels(block - 1), 1, 1],
-                                Channels(block)
-                            ),
-                        ]
+                    BlockParameters($"{Name(domain)}.block{block}", Channels(block), Channels(block - 1))
                 ),
             .. Convolution.Linear($"{Name(domain)}.mean", Channels(Blocks), model.LatentDim),
             .. Convolution.Linear($"{Name(domain)}.log_variance", Channels(Blocks), model.LatentDim),

@@ -29,11 +29,9 @@ internal sealed class ContentDiscriminator
         Parameters = new TensorLayout([
             .. Enumerable
                 .Range(1, _halvings)
-                .SelectMany(layer =>
-                    Convolution.Parameters(Layer(layer), [channels, channels, Kernel, Kernel], channels)
-                ),
-            .. Convolution.Parameters(Layer(_halvings + 1), [channels, channels, LastKernel, LastKernel], channels),
-            .. Convolution.Parameters(Layer(_halvings + 2), [1, channels, 1, 1], 1),
+                .SelectMany(layer => Convolution.Parameters(Layer(layer), channels, channels, Kernel, Kernel)),
+            .. Convolution.Parameters(Layer(_halvings + 1), channels, channels, LastKernel, LastKernel),
+            .. Convolution.Parameters(Layer(_halvings + 2), 1, channels, 1, 1),
         ]);
     }
 

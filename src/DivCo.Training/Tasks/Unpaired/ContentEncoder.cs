@@ -72,9 +72,9 @@ internal sealed class ContentEncoder
 
     private IEnumerable<TensorSpec> Own(Domain domain, ModelConfig model) =>
         [
-            .. Convolution.Parameters(Layer(domain, 1), [model.Width, model.Channels, 7, 7], model.Width),
-            .. Convolution.Parameters(Layer(domain, 2), [2L * model.Width, model.Width, 3, 3], 2L * model.Width),
-            .. Convolution.Parameters(Layer(domain, 3), [Channels, 2L * model.Width, 3, 3], Channels),
+            .. Convolution.Parameters(Layer(domain, 1), model.Width, model.Channels, 7, 7),
+            .. Convolution.Parameters(Layer(domain, 2), 2L * model.Width, model.Width, 3, 3),
+            .. Convolution.Parameters(Layer(domain, 3), Channels, 2L * model.Width, 3, 3),
             .. Enumerable.Range(1, Blocks).SelectMany(block => Convolution.Residual(Block(domain, block), Channels)),
         ];
 }

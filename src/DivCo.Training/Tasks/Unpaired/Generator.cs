@@ -35,7 +35,7 @@ internal sealed class Generator
         Tensor latents
     )
     {
-        var x = Join(Layers.Residual(parameters, Shared, contents), latents);
+        var x = Layers.AppendLatents(Layers.Residual(parameters, Shared, contents), latents);
         for (var block = 1; block <= Blocks; block++)
         {
             x = Layers.Residual(parameters, $"{Name(domain)}.block{block}", x);
@@ -43,29 +43,23 @@ internal sealed class Generator
 
         for (var layer = 1; layer <= 2; layer++)
         {
-            x = Layers.ConvolveTransposed(parameters, $"{Name(domain)}.layer{layer}", Join(x, latents), kernel: 3);
+            x = Layers.ConvolveTransposed(
+                parameters,
+                $"{Name(domain)}.layer{layer}",
+                Layers.AppendLatents(x, latents),
+                kernel: 3
+            );
             x = Layers.LayerNorm(parameters, $"{Name(domain)}.layer{layer}.norm", x).relu();
         }
 
         return nn
             .functional.conv_transpose2d(
-                Join(x, latents),
+                Layers.AppendLatents(x, latents),
                 parameters[$"{Name(domain)}.layer3.weight"],
                 parameters[$"{Name(domain)}.layer3.bias"]
             )
             .tanh();
     }
-
-    private static Tensor Join(Tensor maps, Tensor latents) =>
-        cat(
-            [
-                maps,
-                latents
-                    .view(latents.shape[0], -1, 1, 1)
-                    .expand(latents.shape[0], latents.shape[1], maps.shape[2], maps.shape[3]),
-            ],
-            1
-        );
 
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";
 
@@ -80,15 +74,11 @@ internal sealed class Generator
             .. Enumerable
                 .Range(1, Blocks)
                 .SelectMany(block => Convolution.Residual($"{Name(domain)}.block{block}", (4L * model.Width) + latent)),
-            .. Convolution.Parameters($"{Name(domain)}.layer1", [2 * first, first, 3, 3], first),
-            .. Convolution.LayerNorm($"{Name(domain)}.layer1.norm", first),
-            .. Convolution.Parameters($"{Name(domain)}.layer2", [2 * second, second, 3, 3], second),
-            .. Convolution.LayerNorm($"{Name(domain)}.layer2.norm", second),
-            .. Convolution.Parameters(
-                $"{Name(domain)}.layer3",
-                [second + latent, model.Channels, 1, 1],
-                model.Channels
-            ),
+            .. Convolution.Transposed($"{Name(domain)}.layer1", 2 * first, first, 3, 3),
+            .. Convolution.ScaleAndBias($"{Name(domain)}.layer1.norm", first),
+            .. Convolution.Transposed($"{Name(domain)}.layer2", 2 * second, second, 3, 3),
+            .. Convolution.ScaleAndBias($"{Name(domain)}.layer2.norm", second),
+            .. Convolution.Transposed($"{Name(domain)}.layer3", second + latent, model.Channels, 1, 1),
         ];
     }
 }

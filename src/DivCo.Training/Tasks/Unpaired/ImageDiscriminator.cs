@@ -28,17 +28,11 @@ internal sealed class ImageDiscriminator
         [
             .. from scale in Enumerable.Range(0, Scales)
             from layer in Enumerable.Range(1, _layers)
-            from tensor in Convolution.Parameters(
-                Layer(scale, layer),
-                [Channels(layer), Channels(layer - 1), 4, 4],
-                Channels(layer)
-            )
+            from tensor in Convolution.Parameters(Layer(scale, layer), Channels(layer), Channels(layer - 1), 4, 4)
             select tensor,
-            .. Enumerable
-                .Range(0, Scales)
-                .SelectMany(scale =>
-                    Convolution.Parameters(Layer(scale, _layers + 1), [1, Channels(_layers), 1, 1], 1)
-                ),
+            .. from scale in Enumerable.Range(0, Scales)
+            from tensor in Convolution.Parameters(Layer(scale, _layers + 1), 1, Channels(_layers), 1, 1)
+            select tensor,
         ];
     }
 
