@@ -183,7 +183,7 @@ public static class TrialNetworkCheck
             ("generator", not ("tanh" or "hardtanh" or "clamp" or "clip")) =>
                 "doesn't end in tanh, but real images are in [-1, 1]. It trains as it is; pictures, metrics and divco generate clamp its images to that range",
             ("discriminator", "sigmoid") when form != AdversarialForm.Lsgan =>
-                $"ends in a sigmoid: {TorchScriptWriter.Describe(last)} computes one; remove the sigmoid and export the network again. With adversarial: {form.ToString().ToLowerInvariant()}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0",
+                $"ends in a sigmoid: {NodeOrigin.Describe(last)} computes one; remove the sigmoid and export the network again. With adversarial: {form.ToString().ToLowerInvariant()}, the loss needs the logits before the sigmoid; otherwise loss_d never falls below 1.0",
             _ => null,
         };
 }

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Runtime.InteropServices;
-using System.Security.Cryptography;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
@@ -67,8 +66,11 @@ internal sealed class ExportedNetwork
             );
         }
 
-        Inputs = [.. specs.Where(spec => spec.UserInput is not null).Select(spec => InputShape(spec.UserInput!.Arg))];
-        Outputs = [.. _graph.Outputs.Select(ShapeOf)];
+        Inputs =
+        [
+            .. specs.Where(spec => spec.UserInput is not null).Select(spec => _graph.InputShape(spec.UserInput!.Arg)),
+        ];
+        Outputs = [.. _graph.Outputs.Select(_graph.ShapeOf)];
         if (Inputs.Concat(Outputs).FirstOrDefault(shape => shape is [not null, ..]) is { } fixedShape)
         {
             found.Add(
@@ -129,8 +131,8 @@ internal sealed class ExportedNetwork
             if (spec.UserInput is not null)
             {
                 var place = input++;
-                _takesClassNumbers |= IsClassNumber(spec.UserInput.Arg);
-                return IsClassNumber(spec.UserInput.Arg)
+                _takesClassNumbers |= _graph.IsClassNumber(spec.UserInput.Arg);
+                return _graph.IsClassNumber(spec.UserInput.Arg)
                     ? call => call.Inputs[place].argmax(1)
                     : call => call.Inputs[place];
             }
@@ -200,7 +202,7 @@ internal sealed class ExportedNetwork
 
     /// <summary>The nodes that compute the logits or the images, apart from reshapes and copies.</summary>
     public IEnumerable<Node> LastNodes =>
-        Logits.Select(output => TorchScriptWriter.FindLast(_graph, _graph.Outputs[output])).OfType<Node>();
+        Logits.Select(output => NodeOrigin.FindLast(_graph, _graph.Outputs[output])).OfType<Node>();
 
     /// <summary>The inputs that the task provides, with the shape of one row of each. Empty before <see cref="Fit"/>.</summary>
     public IReadOnlyList<(string Name, long[] Shape)> TaskInputs { get; private set; } = [];
@@ -286,7 +288,10 @@ internal sealed class ExportedNetwork
         CheckRole(faults);
         faults.Try(() => _form = InputForm.Find(Inputs, inputs));
         faults.Try(() =>
-            Compare(Outputs, outputs ?? [.. Outputs.Select((_, i) => ($"output {i + 1}", (long[]?)null))])
+            InputForm.CheckOutputs(
+                Outputs,
+                outputs ?? [.. Outputs.Select((_, i) => ($"output {i + 1}", (long[]?)null))]
+            )
         );
         faults.ThrowIfAny();
         return this;
@@ -301,11 +306,16 @@ internal sealed class ExportedNetwork
         // Clone each buffer separately: autograd treats a write to one view of a tensor as a write to all of its views.
         var written = statistics.Kept?.Constants.ToDictionary(buffer => buffer.Key, buffer => buffer.Value.clone());
         var isTraining = statistics.Result is not null || statistics.Masks is not null;
-        var outputs = Run(
-            isTraining ? TorchScriptWriter.Training : TorchScriptWriter.Evaluation,
-            new Arguments(parameters, written, _form.Apply(inputs)),
-            isTraining ? statistics.Masks ?? [] : DrawNoise(statistics.Latents, inputs[0].shape[0])
-        );
+        var call = new Arguments(parameters, written, _form.Apply(inputs));
+        var masks = isTraining
+            ? statistics.Masks ?? []
+            : Array.ConvertAll(
+                RandomLayer.DrawForEvaluation(RandomLayers, statistics.Latents, inputs[0].shape[0]),
+                _device.Upload
+            );
+        var function = isTraining ? TorchScriptWriter.Training : TorchScriptWriter.Evaluation;
+        var outputs = (Tensor[])
+            _functions.Value.invoke(function, [.. _arguments.Select(argument => argument(call)), .. masks]);
         if (statistics.Result is { } changes)
         {
             // Store by how much the call changed each buffer. If the network never writes a buffer, the change is 0, and adding it later leaves the
@@ -338,8 +348,8 @@ internal sealed class ExportedNetwork
     public Tensor[] Draw(PhiloxStream stream, int time, IReadOnlyList<SampleRow> rows) =>
         [.. RandomLayers.Select((layer, number) => layer.Draw(stream, number, time, rows))];
 
-    /// <inheritdoc cref="TorchScriptWriter.FindLayer"/>
-    public string FindLayer(ExternalException error) => TorchScriptWriter.FindLayer(_graph, error);
+    /// <inheritdoc cref="NodeOrigin.FindLayer"/>
+    public string FindLayer(ExternalException error) => NodeOrigin.FindLayer(_graph, error);
 
     private void CheckRole(NetworkFaults faults)
     {
@@ -357,128 +367,14 @@ internal sealed class ExportedNetwork
         }
     }
 
-    /// <summary>
-    /// Draws the noise of a call in evaluation mode. A row's noise depends only on its latent. So a latent gives the same image in pictures, metrics
-    /// and <c>divco generate</c>, and different latents get independent noise.
-    /// </summary>
-    private Tensor[] DrawNoise(Tensor? latents, long count)
-    {
-        if (!RandomLayers.Any(layer => layer.IsNoise))
-        {
-            return [];
-        }
-
-        var rows = latents is { shape: [_, > 0 and var length] }
-            ? [.. ComputeDevice.Read<float>(latents.to(float32)).Chunk((int)length).Select(RowOf)]
-            : new SampleRow[count];
-        var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
-        return
-        [
-            .. RandomLayers
-                .Where(layer => layer.IsNoise)
-                .Select((layer, i) => _device.Upload(layer.Draw(stream, i, time: 0, rows))),
-        ];
-
-        static SampleRow RowOf(float[] latent) =>
-            new(
-                BitConverter.ToInt32(SHA256.HashData(MemoryMarshal.AsBytes(latent.AsSpan()))) & int.MaxValue,
-                SampleRow.Query
-            );
-    }
-
-    private Tensor[] Run(string function, Arguments call, Tensor[] masks) =>
-        (Tensor[])_functions.Value.invoke(function, [.. _arguments.Select(argument => argument(call)), .. masks]);
-
-    private static void Compare(IReadOnlyList<long?[]> found, (string Name, long[]? Shape)[] wanted)
-    {
-        var expected = string.Join(", ", wanted.Select(value => $"{value.Name} {ShapeText(value.Shape)}"));
-        if (found.Count != wanted.Length)
-        {
-            throw new ExportedNetworkException(
-                $"it returns {found.Count} {(found.Count == 1 ? "tensor" : "tensors")}, but {wanted.Length} {(wanted.Length == 1 ? "is" : "are")} needed: {expected}"
-            );
-        }
-
-        for (var i = 0; i < wanted.Length; i++)
-        {
-            var shape = found[i].Skip(1).ToArray();
-            if (
-                wanted[i].Shape is { } sizes
-                    ? shape.Length != sizes.Length
-                        || shape.Zip(sizes).Any(pair => pair.First is { } size && size != pair.Second)
-                    : shape.Contains(null)
-            )
-            {
-                throw new ExportedNetworkException(
-                    $"it returns {wanted[i].Name} of shape {ShapeText(shape)}, but the trial needs {expected}; {InputForm.Advice(wanted[i].Name, shape)}"
-                );
-            }
-        }
-    }
-
-    private static string ShapeText(long[]? shape) =>
-        shape is null ? "[rows, ...]" : ShapeText([.. shape.Cast<long?>()]);
-
     /// <summary>Formats the shape of a tensor for messages.</summary>
     /// <param name="shape">The shape of one row. Null for sizes that may vary.</param>
     public static string ShapeText(long?[] shape) =>
         $"[{string.Join(", ", shape.Select(size => size?.ToString(CultureInfo.InvariantCulture) ?? "any").Prepend("rows"))}]";
-
-    /// <summary>Returns true if an input is one integer for each row, like the class numbers that <c>nn.Embedding</c> takes.</summary>
-    private bool IsClassNumber(Argument value) =>
-        value.AsTensor is { } tensor
-        && _graph.TensorValues.GetValueOrDefault(tensor.Name) is { Dtype: (int)ScalarType.Int64 + 1, Sizes.Count: 1 };
-
-    /// <summary>
-    /// Returns the shape in which tasks provide an input. If the network takes a class number, tasks still provide a one-hot vector, with one element
-    /// for each class in the network's embedding table.
-    /// </summary>
-    private long?[] InputShape(Argument value) =>
-        !IsClassNumber(value)
-            ? ShapeOf(value)
-            :
-            [
-                ShapeOf(value)[0],
-                _graph
-                    .Nodes.Where(node =>
-                        node is { Target: "torch.ops.aten.embedding.default", Inputs: [_, var numbers, ..] }
-                        && numbers.Arg.AsTensor == value.AsTensor
-                    )
-                    .Select(node => ShapeOf(node.Inputs[0].Arg)[0])
-                    .FirstOrDefault(),
-            ];
-
-    private long?[] ShapeOf(Argument value) =>
-        value.AsTensor is { } tensor && _graph.TensorValues.TryGetValue(tensor.Name, out var meta)
-            ? [.. meta.Sizes.Select(size => size.AsInt)]
-            : throw new ExportedNetworkException(
-                "one of its inputs or outputs isn't a tensor; all of them must be tensors"
-            );
 
     private readonly record struct Arguments(
         IReadOnlyDictionary<string, Tensor> Parameters,
         IReadOnlyDictionary<string, Tensor>? Buffers,
         Tensor[] Inputs
     );
-}
-
-/// <summary>
-/// Thrown if the network in a file can't be trained. The message says what is wrong and what to do, without naming the file: "it isn't a ZIP archive;
-/// save ...".
-/// </summary>
-public sealed class ExportedNetworkException(string message, Exception? inner = null) : Exception(message, inner)
-{
-    private const int LongestQuote = 100;
-
-    /// <summary>
-    /// Makes a name from the file safe to show: shortens it, and removes control characters, which could change the user's terminal.
-    /// </summary>
-    internal static string Quote(string text)
-    {
-        var plain = string.Concat(text.Select(letter => char.IsControl(letter) ? ' ' : letter));
-        return plain.Length > LongestQuote ? plain[..LongestQuote] + "..." : plain;
-    }
-
-    /// <summary>Returns the line of libtorch's error that gives the reason, without the stack trace of the compiled code.</summary>
-    internal static string Quote(ExternalException error) => Quote(TorchError.Describe(error));
 }

@@ -36,6 +36,35 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
             ?? throw Mismatch(shapes, given);
     }
 
+    /// <summary>Checks the outputs of a network. Unlike inputs, they are never converted.</summary>
+    /// <exception cref="ExportedNetworkException">They differ from the wanted ones. The message says what to do.</exception>
+    public static void CheckOutputs(IReadOnlyList<long?[]> found, (string Name, long[]? Shape)[] wanted)
+    {
+        var expected = string.Join(", ", wanted.Select(value => $"{value.Name} {ShapeText(value.Shape)}"));
+        if (found.Count != wanted.Length)
+        {
+            throw new ExportedNetworkException(
+                $"it returns {found.Count} {(found.Count == 1 ? "tensor" : "tensors")}, but {wanted.Length} {(wanted.Length == 1 ? "is" : "are")} needed: {expected}"
+            );
+        }
+
+        for (var i = 0; i < wanted.Length; i++)
+        {
+            var shape = found[i].Skip(1).ToArray();
+            if (
+                wanted[i].Shape is { } sizes
+                    ? shape.Length != sizes.Length
+                        || shape.Zip(sizes).Any(pair => pair.First is { } size && size != pair.Second)
+                    : shape.Contains(null)
+            )
+            {
+                throw new ExportedNetworkException(
+                    $"it returns {wanted[i].Name} of shape {ExportedNetwork.ShapeText(shape)}, but the trial needs {expected}; {Advice(wanted[i].Name, shape)}"
+                );
+            }
+        }
+    }
+
     private static InputForm? InOrder(long?[][] taken, long[][] given)
     {
         if (taken.Length != given.Length)
@@ -112,10 +141,7 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
 
     private static ExportedNetworkException Mismatch(long?[][] taken, (string Name, long[] Shape)[] given)
     {
-        var expected = string.Join(
-            ", ",
-            given.Select(one => $"{one.Name} {ExportedNetwork.ShapeText([.. one.Shape.Cast<long?>()])}")
-        );
+        var expected = string.Join(", ", given.Select(one => $"{one.Name} {ShapeText(one.Shape)}"));
         if (taken is [[{ } joined, _, _]] && given is [("images", [var own, ..]), ("inputs", _)] && joined > own)
         {
             return new ExportedNetworkException(
@@ -166,7 +192,7 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
         ];
 
     /// <summary>Returns the settings with which a trial fits an input or output of this shape.</summary>
-    public static string Advice(string name, long?[] shape) =>
+    private static string Advice(string name, long?[] shape) =>
         (name, shape) switch
         {
             ("latents", [{ } numbers, ..]) when shape.Skip(1).All(size => size == 1) =>
@@ -176,6 +202,9 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
             ("images" or "inputs", [{ } channels, _, _]) => $"use {ChannelsField(name)}: {channels}",
             _ => "change the trial or the network",
         };
+
+    private static string ShapeText(long[]? shape) =>
+        shape is null ? "[rows, ...]" : ExportedNetwork.ShapeText([.. shape.Cast<long?>()]);
 
     private static string ChannelsField(string name) => name == "inputs" ? "model.input_channels" : "model.channels";
 

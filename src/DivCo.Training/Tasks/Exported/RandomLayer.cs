@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -41,6 +43,32 @@ internal sealed record RandomLayer(bool IsNoise, Func<double, double> FromUnifor
                     ],
                     _ => [],
                 }
+            );
+    }
+
+    /// <summary>
+    /// Draws the noise of a call in evaluation mode. A row's noise depends only on its latent. So a latent gives the same image in pictures, metrics
+    /// and <c>divco generate</c>, and different latents get independent noise.
+    /// </summary>
+    /// <param name="latents">[count, latent dim]. Null to give all rows the same noise.</param>
+    /// <returns>A tensor for each layer with noise, in host memory.</returns>
+    public static Tensor[] DrawForEvaluation(IReadOnlyList<RandomLayer> layers, Tensor? latents, long count)
+    {
+        if (!layers.Any(layer => layer.IsNoise))
+        {
+            return [];
+        }
+
+        var rows = latents is { shape: [_, > 0 and var length] }
+            ? [.. ComputeDevice.Read<float>(latents.to(float32)).Chunk((int)length).Select(RowOf)]
+            : new SampleRow[count];
+        var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
+        return [.. layers.Where(layer => layer.IsNoise).Select((layer, i) => layer.Draw(stream, i, time: 0, rows))];
+
+        static SampleRow RowOf(float[] latent) =>
+            new(
+                BitConverter.ToInt32(SHA256.HashData(MemoryMarshal.AsBytes(latent.AsSpan()))) & int.MaxValue,
+                SampleRow.Query
             );
     }
 
@@ -88,7 +116,7 @@ internal sealed record RandomLayer(bool IsNoise, Func<double, double> FromUnifor
         if (repeats == 0 || sizes.Count(size => size.AsInt is null) > 1 || (isOfMaps && axis > 1))
         {
             throw new ExportedNetworkException(
-                $"{TorchScriptWriter.Describe(node)} needs random numbers that don't belong to a single row of the batch, so the weights would depend on the number of workers; remove the noise, or turn off the dropout before the export (layer.p = 0, or layer.dropout = 0)"
+                $"{NodeOrigin.Describe(node)} needs random numbers that don't belong to a single row of the batch, so the weights would depend on the number of workers; remove the noise, or turn off the dropout before the export (layer.p = 0, or layer.dropout = 0)"
             );
         }
 

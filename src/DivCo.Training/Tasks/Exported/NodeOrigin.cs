@@ -1,0 +1,82 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Text.RegularExpressions;
+using DivCo.Training.Torch;
+using static DivCo.Training.Tasks.Exported.ExportedNetworkException;
+
+namespace DivCo.Training.Tasks.Exported;
+
+/// <summary>Finds the layers of the user's network that errors and warnings name.</summary>
+internal static partial class NodeOrigin
+{
+    private static readonly string[] _reshaping =
+    [
+        "alias",
+        "clone",
+        "contiguous",
+        "flatten",
+        "reshape",
+        "squeeze",
+        "to",
+        "unsqueeze",
+        "view",
+    ];
+
+    /// <summary>Returns the layer that caused an error in a call of the graph or in its backward pass, worded like <see cref="Describe"/>.</summary>
+    public static string FindLayer(Graph graph, ExternalException error)
+    {
+        // An error in a call shows the statement, which ends with its node's number. An error in a backward pass can only name an operator.
+        var reason = TorchError.Describe(error);
+        var node = FailedStatement().Match(error.Message) is { Success: true } statement
+            ? graph.Nodes[int.Parse(statement.Groups[1].ValueSpan, CultureInfo.InvariantCulture)]
+            : graph
+                .Nodes.Where(one =>
+                    one.Operator != ""
+                    && reason.Contains($"{one.Operator.TrimEnd('_')}_backward", StringComparison.Ordinal)
+                )
+                .MaxBy(one => one.Operator.Length);
+        return node is null ? "it" : Describe(node);
+    }
+
+    /// <summary>Returns the node that computes an output, apart from reshapes and copies. Null if there is none.</summary>
+    public static Node? FindLast(Graph graph, Argument output)
+    {
+        var name = output.AsTensor?.Name;
+        foreach (
+            var node in graph.Nodes.Reverse().Where(node => node.Outputs.Any(value => value.AsTensor?.Name == name))
+        )
+        {
+            if (!_reshaping.Contains(node.Operator))
+            {
+                return node;
+            }
+
+            name = node.Inputs[0].Arg.AsTensor?.Name;
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Returns the layer and the line of the user's code that a node comes from, as the beginning of an error message: <c>its layer net.12 (Tanh), at
+    /// networks.py line 66 (...),</c>.
+    /// </summary>
+    public static string Describe(Node node)
+    {
+        var module = node.Metadata?.NnModuleStack?.Split(';')[^1].Split(',') is [_, { Length: > 0 } path, var type]
+            ? $"its layer {Quote(path)} ({Quote(type.Split('.')[^1])})"
+            : "it";
+        var line = Frame()
+            .Matches(node.Metadata?.StackTrace ?? "")
+            .LastOrDefault(frame => !frame.Groups["file"].Value.Contains("/torch/", StringComparison.Ordinal));
+        return line is null
+            ? module
+            : $"{module}, at {Quote(Path.GetFileName(line.Groups["file"].Value))} line {line.Groups["line"].Value} (\"{Quote(line.Groups["code"].Value.Trim())}\"),";
+    }
+
+    [GeneratedRegex("""File "(?<file>[^"\n]*)", line (?<line>[0-9]{1,9}), in [^\n]*\n(?<code>[^\n]*)""")]
+    private static partial Regex Frame();
+
+    [GeneratedRegex(@"# ([0-9]+)\n[ ~]*<--- HERE")]
+    private static partial Regex FailedStatement();
+}
