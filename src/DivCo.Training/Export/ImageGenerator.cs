@@ -15,8 +15,6 @@ namespace DivCo.Training.Export;
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
-    private readonly PhiloxStream _stream = new(seed, StreamPurpose.EvaluationLatent);
-
     /// <summary>Number of conditions. They are numbered from 0.</summary>
     public int Conditions => model.Task.Conditions;
 
@@ -75,17 +73,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public float[] RandomLatents(int condition, int count, int first = 0)
     {
         var latents = new float[count * LatentDim];
-        for (var i = 0; i < count; i++)
-        {
-            LatentAugmentation.DrawNormals(
-                _stream,
-                0,
-                HasAttributes ? 0 : condition,
-                first + i,
-                latents.AsSpan(i * LatentDim, LatentDim)
-            );
-        }
-
+        FixedSamples.DrawLatents(model.Task, seed, condition, first, latents);
         return latents;
     }
 
@@ -158,16 +146,10 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <returns>[1, C, H, W].</returns>
     private Tensor Upload(Pixels image)
     {
-        var device = model.Task.Device;
+        image = image.Extend(new(Pad(image.Height), Pad(image.Width)));
         var host = new HostTensor<float>(1, image.Format.ModelChannels, image.Height, image.Width);
         image.CopyTo(host.Values, new(0, 0, image.Width, image.Height));
-        return device.Upload(host).index_select(2, Mirror(image.Height)).index_select(3, Mirror(image.Width));
-
-        Tensor Mirror(int size)
-        {
-            var places = Enumerable.Range(0, Pad(size)).Select(place => place % (2L * size));
-            return device.From<long>([.. places.Select(place => Math.Min(place, (2 * size) - 1 - place))], Pad(size));
-        }
+        return model.Task.Device.Upload(host);
     }
 
     private int Pad(int size) =>
@@ -212,6 +194,17 @@ internal static class FixedSamples
         int Scale(int side) => Math.Max(1, (int)Math.Round(side * scale));
     }
 
+    /// <summary>Fills [count, latent dim] with the latents of a condition, from number <paramref name="first"/> on.</summary>
+    public static void DrawLatents(GanTask task, ulong seed, int condition, int first, Span<float> latents)
+    {
+        var (stream, dim) = (new PhiloxStream(seed, StreamPurpose.EvaluationLatent), task.LatentDim);
+        for (var i = 0; i * dim < latents.Length; i++)
+        {
+            var sample = task.HasAttributes ? 0 : condition;
+            LatentAugmentation.DrawNormals(stream, 0, sample, first + i, latents.Slice(i * dim, dim));
+        }
+    }
+
     /// <param name="state">The task's state, or a copy of it.</param>
     /// <param name="inspect">Gets the images of each condition at their full size, [16, C, H, W].</param>
     /// <returns>[picture conditions, 16, C, H, W] in [-1, 1], scaled down to <see cref="SizeOf"/>.</returns>
@@ -223,7 +216,6 @@ internal static class FixedSamples
         Action<float[]>? inspect = null
     )
     {
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
         float[] images = [];
         var conditions = task.PictureConditions;
         for (var row = 0; row < conditions.Count; row++)
@@ -231,18 +223,8 @@ internal static class FixedSamples
             abort.ThrowIfCancellationRequested();
             using var scope = NewDisposeScope();
             var latents = new HostTensor<float>(PerCondition, task.LatentDim);
-            for (var i = 0; i < PerCondition; i++)
-            {
-                LatentAugmentation.DrawNormals(
-                    stream,
-                    0,
-                    task.HasAttributes ? 0 : conditions[row],
-                    i,
-                    latents.Values.Slice(i * task.LatentDim, task.LatentDim)
-                );
-            }
-
             var condition = conditions[row];
+            DrawLatents(task, seed, condition, first: 0, latents.Values);
             var whole = task.Device.Evaluate(() => task.Generate(state, condition, latents.Tensor));
             var (size, values) = (Layers.SizeOf(whole), ComputeDevice.Read<float>(whole));
             inspect?.Invoke(values);

@@ -29,18 +29,7 @@ internal sealed class Adam : IDisposable
         );
     }
 
-    /// <param name="gradient">A value for each element of the parameters' buffer. The method doesn't change it.</param>
-    /// <param name="update">The number of this update, counted from 1.</param>
-    /// <param name="factor">Factor by which the learning rate is multiplied.</param>
-    /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
-    public void Step(Tensor gradient, long update, double factor)
-    {
-        using var scope = NewDisposeScope();
-        var device = _parameters.Device;
-        Step([this], gradient, device.Upload(CreateNumbers(device, [_config.LearningRate * factor, update])));
-    }
-
-    /// <summary>Creates the argument <c>numbers</c> of <see cref="Step(IReadOnlyList{Adam}, Tensor, Tensor)"/>, in host memory.</summary>
+    /// <summary>Creates the argument <c>numbers</c> of <see cref="Step"/>, in host memory.</summary>
     public static Tensor CreateNumbers(ComputeDevice device, ReadOnlySpan<double> values)
     {
         var numbers = new HostTensor<double>(values.Length);

@@ -47,7 +47,7 @@ public sealed class AdamTests
                     / (Math.Sqrt(v[i] / (1 - Math.Pow(0.999, update))) + 1e-8);
             }
 
-            adam.Step(gradient, update, 1);
+            Adam.Step([adam], gradient, Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, update]));
         }
 
         for (var i = 0; i < p.Length; i++)
@@ -74,7 +74,7 @@ public sealed class AdamTests
         using var adam = new Adam(config, parameters);
         using var gradient = zeros(parameters.Layout.Length, float32);
         TensorMemory.Floats(gradient)[..3].Fill(1);
-        adam.Step(gradient, 1, 1);
+        Adam.Step([adam], gradient, Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, 1]));
         Assert.All(parameters.Values[3..].ToArray(), value => Assert.Equal(0, value));
         Assert.Equal(-1e-2f, parameters.Values[0], 1e-6f);
     }
