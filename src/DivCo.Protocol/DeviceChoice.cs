@@ -20,8 +20,6 @@ public sealed partial record DeviceChoice
 
     public const string AllowedForServers = Allowed + "; sim:16 (16 simulated devices; at most 1024)";
 
-    private const string SimulatedPrefix = "sim:";
-
     private DeviceChoice(Kind kind, int threads, IReadOnlyList<int> gpus) =>
         (Named, Threads, Gpus) = (kind, threads, gpus);
 
@@ -67,38 +65,8 @@ public sealed partial record DeviceChoice
 
     /// <summary>Parses the devices that clients may ask for.</summary>
     /// <returns>Null if the text isn't valid. <see cref="Allowed"/> then explains the syntax.</returns>
-    public static DeviceChoice? Parse(string? text)
-    {
-        var match = Pattern().Match(text ?? "");
-        if (!match.Success)
-        {
-            return null;
-        }
-
-        if (match.Groups["all"].Success)
-        {
-            return All;
-        }
-
-        if (match.Groups["cores"].Success)
-        {
-            return new(Kind.AllCores, 0, []);
-        }
-
-        if (match.Groups["gpus"].Success)
-        {
-            return new(Kind.AllGpus, 0, []);
-        }
-
-        if (match.Groups["threads"].Success)
-        {
-            var threads = Number(match.Groups["threads"].Value);
-            return threads <= MaxDevices ? Cpu(threads) : null;
-        }
-
-        var gpus = match.Groups["gpu"].Captures;
-        return gpus.Count <= MaxDevices ? Cuda(gpus.Select(number => Number(number.Value))) : null;
-    }
+    public static DeviceChoice? Parse(string? text) =>
+        ParseForServer(text) is { IsSimulated: false } real ? real : null;
 
     /// <summary>
     /// Returns an error message for a text that isn't valid. A single number above 0 isn't valid, because it could mean one GPU or a number of
@@ -111,17 +79,14 @@ public sealed partial record DeviceChoice
 
     /// <summary>Parses the devices that a server may use: those that <see cref="Parse"/> accepts, and simulated ones.</summary>
     /// <returns>Null if the text isn't valid. <see cref="AllowedForServers"/> then explains the syntax.</returns>
-    public static DeviceChoice? ParseForServer(string? text)
-    {
-        if (text is null || !text.StartsWith(SimulatedPrefix, StringComparison.Ordinal))
+    public static DeviceChoice? ParseForServer(string? text) =>
+        text switch
         {
-            return Parse(text);
-        }
-
-        var digits = text.AsSpan(SimulatedPrefix.Length);
-        var isNumber = int.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out var count);
-        return isNumber && count <= MaxSimulated ? new(Kind.Simulated, count, []) : null;
-    }
+            "all" => All,
+            "cpu" or "cpu:all" => new(Kind.AllCores, 0, []),
+            "gpu" or "gpu:all" or "cuda" or "cuda:all" => new(Kind.AllGpus, 0, []),
+            _ => ParseNumbers(text ?? ""),
+        };
 
     /// <summary>Returns the devices that this choice selects on a machine. A definite choice is returned unchanged.</summary>
     /// <param name="gpus">Number of usable GPUs.</param>
@@ -154,15 +119,24 @@ public sealed partial record DeviceChoice
             Kind.AllGpus => "cuda:all",
             Kind.AllCores => "cpu",
             Kind.Cpu => $"cpu:{Threads}",
-            Kind.Simulated => $"{SimulatedPrefix}{Threads}",
+            Kind.Simulated => $"sim:{Threads}",
             _ => $"cuda:{string.Join(',', Gpus)}",
         };
 
-    private static int Number(string digits) => int.Parse(digits, NumberStyles.None, CultureInfo.InvariantCulture);
+    private static DeviceChoice? ParseNumbers(string text)
+    {
+        var groups = KindAndNumbers().Match(text).Groups;
+        int[] numbers = [.. groups["number"].Captures.Select(number => int.Parse(number.Value))];
+        return (groups["kind"].Value, numbers) switch
+        {
+            ("cpu", [<= MaxDevices and var threads]) => Cpu(threads),
+            ("sim", [<= MaxSimulated and var count]) => new(Kind.Simulated, count, []),
+            ("cuda" or "gpu", { Length: <= MaxDevices }) => Cuda(numbers),
+            ("", [0] or { Length: > 1 and <= MaxDevices }) => Cuda(numbers),
+            _ => null,
+        };
+    }
 
-    [GeneratedRegex(
-        @"\A(?:(?<all>all)|(?<cores>cpu(?::all)?)|(?<gpus>(?:cuda|gpu)(?::all)?)|cpu:(?<threads>[0-9]{1,4})"
-            + @"|(?:cuda|gpu):(?<gpu>[0-9]{1,4})(?:,(?<gpu>[0-9]{1,4}))*|(?<gpu>0)|(?<gpu>[0-9]{1,4})(?:,(?<gpu>[0-9]{1,4}))+)\z"
-    )]
-    private static partial Regex Pattern();
+    [GeneratedRegex(@"\A(?:(?<kind>[a-z]+):)?(?<number>[0-9]{1,4})(?:,(?<number>[0-9]{1,4}))*\z")]
+    private static partial Regex KindAndNumbers();
 }
