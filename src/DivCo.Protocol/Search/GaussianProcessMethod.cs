@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol.Search;
 
 /// <summary>
@@ -131,15 +129,12 @@ internal sealed class GaussianProcessMethod : ISearchMethod
             :
             [
                 .. finished
-                    .OrderBy(Worth)
+                    .OrderBy(result => result.ScoreOrWorst)
                     .ThenBy(result => result.Index)
                     .Take(MostKnown / 2)
                     .Union(finished.TakeLast(MostKnown / 2))
                     .OrderBy(result => result.Index),
             ];
-
-    private static double Worth(Result result) =>
-        double.IsFinite(result.Score) ? result.Score : double.PositiveInfinity;
 
     /// <summary>
     /// Returns how many of the first results are used to fit the hyperparameters: the largest of 8, 10, 12, 14, 17 ... that isn't more than
@@ -164,15 +159,13 @@ internal sealed class GaussianProcessMethod : ISearchMethod
         double uncertainty
     )
     {
-        var best = finished.MinBy(Worth)!;
+        var best = finished.MinBy(result => result.ScoreOrWorst)!;
         var (expected, around) = (
             scale.ToScore(mean),
             Math.Abs(scale.ToScore(mean + uncertainty) - scale.ToScore(mean))
         );
-        return $"gp: expected to reach {Show(expected * results.Sign)} ± {Show(around)}; best so far {Show(best.Score * results.Sign)} (trial {best.Index})";
+        return $"gp: expected to reach {expected * results.Sign:G3} ± {around:G3}; best so far {best.Score * results.Sign:G3} (trial {best.Index})";
     }
-
-    private static string Show(double number) => number.ToString("G3", CultureInfo.InvariantCulture);
 
     /// <summary>
     /// Scores with mean 0 and standard deviation 1, as the model needs them. Very bad scores are moved closer to the others, because they

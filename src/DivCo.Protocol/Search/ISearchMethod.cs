@@ -34,7 +34,10 @@ public sealed record Member(Curve Curve, Point Point);
 
 /// <summary>The outcome of a trial.</summary>
 /// <param name="Score">Lower is better. NaN or infinite if the trial failed, collapsed or has no value yet.</param>
-public sealed record Result(int Index, Point Point, double Score);
+public sealed record Result(int Index, Point Point, double Score)
+{
+    internal double ScoreOrWorst => double.IsFinite(Score) ? Score : double.PositiveInfinity;
+}
 
 /// <summary>The next trial, with the reason for choosing it.</summary>
 /// <param name="Parameters">Drawn values, by their path below trial.</param>

@@ -11,16 +11,7 @@ public sealed record Point(IReadOnlyList<double> Coordinates)
     /// <summary>Returns true if the trials of both points would be the same.</summary>
     public bool Equals(Point? other) => other is not null && Coordinates.SequenceEqual(other.Coordinates);
 
-    public override int GetHashCode()
-    {
-        var hash = new HashCode();
-        foreach (var coordinate in Coordinates)
-        {
-            hash.Add(coordinate);
-        }
-
-        return hash.ToHashCode();
-    }
+    public override int GetHashCode() => Coordinates.Aggregate(0, HashCode.Combine);
 
     internal bool Uses(int dimension) => !double.IsNaN(Coordinates[dimension]);
 }

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol.Search;
 
 /// <summary>
@@ -56,7 +54,7 @@ internal sealed class TreeParzenMethod : ISearchMethod
             }
         }
 
-        var times = Exact.Exp(Math.Min(highest, 50)).ToString("0.#", CultureInfo.InvariantCulture);
+        var times = Exact.Exp(Math.Min(highest, 50)).ToString("0.#");
         return new Proposal(
             space.ValuesAt(best),
             $"tpe: such settings are {times} times as common among the best {good.Count} of {results.Finished.Count} trials as among the others"
@@ -64,23 +62,8 @@ internal sealed class TreeParzenMethod : ISearchMethod
     }
 
     /// <summary>Returns the trials with the lowest scores, sorted by index.</summary>
-    private static List<Result> Best(IReadOnlyList<Result> finished, int count)
-    {
-        var queue = new PriorityQueue<Result, (double, int)>(Comparer<(double, int)>.Create((a, b) => b.CompareTo(a)));
-        foreach (var result in finished)
-        {
-            queue.Enqueue(
-                result,
-                (double.IsFinite(result.Score) ? result.Score : double.PositiveInfinity, result.Index)
-            );
-            if (queue.Count > count)
-            {
-                queue.Dequeue();
-            }
-        }
-
-        return [.. queue.UnorderedItems.Select(item => item.Element).OrderBy(result => result.Index)];
-    }
+    private static List<Result> Best(IReadOnlyList<Result> finished, int count) =>
+        [.. finished.OrderBy(result => result.ScoreOrWorst).Take(count).OrderBy(result => result.Index)];
 }
 
 /// <summary>A mixture distribution: one component around each trial, and a broad component that covers the whole space.</summary>
