@@ -24,10 +24,7 @@ public static class LocalKey
             yield return Path.Combine(home, "divco", "keys");
         }
 
-        if (OperatingSystem.IsLinux())
-        {
-            yield return Path.Combine(PrivateFolder.PathIn(Temporary), "keys");
-        }
+        yield return Path.Combine(PrivateFolder.PathIn(Temporary), "keys");
     }
 
     /// <summary>Creates one of the <see cref="Folders"/> if it doesn't exist. Only this user can enter it.</summary>
@@ -58,8 +55,7 @@ public static class LocalKey
     }
 
     private static bool IsTemporary(string folder) =>
-        OperatingSystem.IsLinux()
-        && folder.StartsWith(PrivateFolder.PathIn(Temporary) + Path.DirectorySeparatorChar, StringComparison.Ordinal);
+        folder.StartsWith(PrivateFolder.PathIn(Temporary) + Path.DirectorySeparatorChar, StringComparison.Ordinal);
 
     private static string? Read(string file)
     {

@@ -39,9 +39,12 @@ public static class PrivateFolder
             && (File.GetUnixFileMode(path) & ~UnixFileMode.SetGroup) == Owner; // a folder inherits this bit, for example in a pod's volume
     }
 
+    /// <summary>Returns the effective user id of this process.</summary>
+    public static uint UserId() => GetEffectiveUser();
+
     [DllImport("libc", EntryPoint = "geteuid")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern uint UserId();
+    private static extern uint GetEffectiveUser();
 
     /// <param name="path">UTF-8, ending in a zero byte.</param>
     [DllImport("libc", EntryPoint = "statx")]

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -51,7 +50,7 @@ internal sealed record Credentials(string? Authority, string? Token)
         {
             throw new CommandException(
                 ExitCode.Unreachable,
-                $"--server {server}: {untrustedUser} listens on this port, so the token was not sent; start your own server, or give its address"
+                $"--server {server}: user {untrustedUser} listens on this port, so the token was not sent; start your own server, or give its address"
             );
         }
     }
@@ -105,47 +104,26 @@ internal static class PortHolder
     private const int LastSystemUser = 999;
     private const string Listens = "0A";
 
-    /// <summary>Returns the user who listens on a port. Null if this user can be trusted, or if the kernel's list of sockets can't be read.</summary>
+    private static readonly string[] _socketLists = ["/proc/net/tcp", "/proc/net/tcp6"];
+
+    /// <summary>Returns the id of the user who listens on a port. Null if this user can be trusted, or if the kernel's list of sockets can't be read.</summary>
     /// <param name="isOwn">True to trust only the current user. False to also trust root and other system users.</param>
-    public static string? FindUntrustedUser(int port, bool isOwn)
+    public static uint? FindUntrustedUser(int port, bool isOwn)
     {
         try
         {
-            var mine = int.Parse(
-                File.ReadLines("/proc/self/status")
-                    .First(line => line.StartsWith("Uid:", StringComparison.Ordinal))
-                    .Split('\t')[2],
-                CultureInfo.InvariantCulture
-            );
-            var users = FindUsers(
-                port,
-                File.ReadLines("/proc/net/tcp")
-                    .Concat(File.Exists("/proc/net/tcp6") ? File.ReadLines("/proc/net/tcp6") : [])
-            );
-            var stranger = users
-                .Where(user => user != mine && (isOwn || user > LastSystemUser))
-                .Select(user => (int?)user)
-                .FirstOrDefault();
-            return stranger is null ? null : $"user {stranger}";
+            var strangers =
+                from line in _socketLists.Where(File.Exists).SelectMany(File.ReadLines)
+                let words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                where words.Length > 7 && words[1].EndsWith($":{port:X4}") && words[3] == Listens
+                let user = uint.Parse(words[7])
+                where user != PrivateFolder.UserId() && (isOwn || user > LastSystemUser)
+                select (uint?)user;
+            return strangers.FirstOrDefault();
         }
-        catch (Exception e)
-            when (e is IOException or UnauthorizedAccessException or InvalidOperationException or FormatException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException)
         {
             return null;
         }
-    }
-
-    /// <summary>Returns the ids of the users who listen on a port.</summary>
-    /// <param name="table">Lines of /proc/net/tcp, the kernel's list of sockets.</param>
-    internal static List<int> FindUsers(int port, IEnumerable<string> table)
-    {
-        var end = $":{port:X4}";
-        return
-        [
-            .. from line in table
-            let words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries)
-            where words.Length > 7 && words[1].EndsWith(end, StringComparison.Ordinal) && words[3] == Listens
-            select int.Parse(words[7], CultureInfo.InvariantCulture),
-        ];
     }
 }

@@ -129,21 +129,10 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
     {
         try
         {
-            using var ready = JsonDocument.Parse(File.ReadAllText(path));
-            return
-                Uri.TryCreate(ready.RootElement.GetProperty("api").GetString(), UriKind.Absolute, out var address)
-                && address.IsLoopback
-                ? address
-                : null;
+            var api = ReadyNote.Read(path)?.Api;
+            return api is { IsAbsoluteUri: true, IsLoopback: true } ? api : null;
         }
-        catch (Exception e)
-            when (e
-                    is IOException
-                        or UnauthorizedAccessException
-                        or JsonException
-                        or KeyNotFoundException
-                        or InvalidOperationException
-            )
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
         {
             return null;
         }
@@ -161,4 +150,12 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
             return false;
         }
     }
+}
+
+/// <summary>The addresses that a server writes into its ready file.</summary>
+/// <param name="Api">Null for a server without an API.</param>
+internal sealed record ReadyNote(Uri? Api, Uri? Admin)
+{
+    public static ReadyNote? Read(string path) =>
+        JsonSerializer.Deserialize<ReadyNote>(File.ReadAllText(path), JsonSerializerOptions.Web);
 }

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text;
-using System.Text.Json;
+using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
 using DivCo.Protocol;
@@ -122,9 +122,10 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
 
             if (File.Exists(options.ReadyFile))
             {
-                using var ready = JsonDocument.Parse(await File.ReadAllTextAsync(options.ReadyFile, cancel));
-                var root = ready.RootElement;
-                return new Uri(root.GetProperty("api").GetString() ?? root.GetProperty("admin").GetString()!);
+                var ready = ReadyNote.Read(options.ReadyFile);
+                return ready?.Api
+                    ?? ready?.Admin
+                    ?? throw new InvalidDataException($"{options.ReadyFile} has no address");
             }
 
             await Task.Delay(Poll, cancel);
