@@ -25,9 +25,9 @@ internal sealed class SpecReader(List<Finding> findings)
     /// <param name="hidden">Fields that aren't allowed here, because they are set elsewhere in the file.</param>
     public void Read(IMessage message, YamlTree tree, string path, params string[] hidden)
     {
+        List<string> known = [.. message.Descriptor.Fields.InDeclarationOrder().Select(one => one.Name).Except(hidden)];
         if (tree is not YamlTree.Mapping mapping)
         {
-            var known = message.Descriptor.Fields.InDeclarationOrder().Select(field => field.Name).Except(hidden);
             var example =
                 path == "metric" && tree is YamlTree.Scalar { Text: var metric }
                     ? $"; write metric: {{name: {MetricNames.FindByOtherName(metric) ?? Violation.Shorten(metric)}}}"
@@ -35,24 +35,20 @@ internal sealed class SpecReader(List<Finding> findings)
             AddError(
                 tree.Place,
                 path,
-                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys([.. known], path)}{example}"
+                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys(known, path)}{example}"
             );
             return;
         }
 
         foreach (var (key, value) in mapping.Entries)
         {
-            var fields = message
-                .Descriptor.Fields.InDeclarationOrder()
-                .Where(field => !hidden.Contains(field.Name))
-                .ToList();
-            var field = fields.Find(candidate => candidate.Name == key.Text);
-            if (field is null)
+            if (!known.Contains(key.Text))
             {
-                AddUnknownKey(key, path, [.. fields.Select(candidate => candidate.Name)]);
+                AddUnknownKey(key, path, known);
                 continue;
             }
 
+            var field = message.Descriptor.FindFieldByName(key.Text);
             var below = path.Length == 0 ? field.Name : $"{path}.{field.Name}";
             Places[below] = value is YamlTree.Scalar ? value.Place : key.Place;
             if (value is YamlTree.Scalar { IsUnquoted: true, Text: "" or "~" or "null" })
@@ -68,18 +64,13 @@ internal sealed class SpecReader(List<Finding> findings)
     public void AddUnknownKey(YamlTree.Scalar key, string path, IReadOnlyList<string> known)
     {
         var name = Violation.Shorten(key.Text);
-        var nearest = NearestKey.Find(key.Text, known);
-        var meant = SweepFields.FindByOtherName(key.Text);
-        AddError(
-            key.Place,
-            path.Length == 0 ? name : $"{path}.{name}",
-            "unknown key; "
-                + (
-                    meant is not null && nearest is null ? $"did you mean {meant.Path}? {meant.Help}"
-                    : nearest is not null ? $"did you mean {nearest}?"
-                    : $"known keys: {SweepFields.ListKeys(known, path)}"
-                )
-        );
+        var advice = (NearestKey.Find(key.Text, known), SweepFields.FindByOtherName(key.Text)) switch
+        {
+            ({ } nearest, _) => $"did you mean {nearest}?",
+            (_, { } meant) => $"did you mean {meant.Path}? {meant.Help}",
+            _ => $"known keys: {SweepFields.ListKeys(known, path)}",
+        };
+        AddError(key.Place, path.Length == 0 ? name : $"{path}.{name}", $"unknown key; {advice}");
     }
 
     public void AddError(Place place, string field, string description)
@@ -94,19 +85,13 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             ReadMap((IDictionary)field.Accessor.GetValue(message), MessagePaths.TypeOf(field), value, path);
         }
-        else if (field.IsRepeated && MessagePaths.IsGroup(field))
-        {
-            ReadMessages((IList)field.Accessor.GetValue(message), field.MessageType, value, path);
-        }
         else if (field.IsRepeated)
         {
-            ReadValues((IList)field.Accessor.GetValue(message), value, path);
+            ReadList((IList)field.Accessor.GetValue(message), field, value, path);
         }
         else if (MessagePaths.IsGroup(field))
         {
-            var child = field.MessageType.Parser.ParseFrom(ByteString.Empty);
-            Read(child, value, path);
-            field.Accessor.SetValue(message, child);
+            field.Accessor.SetValue(message, ReadGroup(field.MessageType, value, path));
         }
         else if (YamlValue.Convert(field, value, out var needs) is { } typed)
         {
@@ -134,55 +119,50 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             var below = $"{path}.{Violation.Shorten(key.Text)}";
             Places[below] = key.Place;
-            var entry = type.Parser.ParseFrom(ByteString.Empty);
             if (!IsWellFormed(key.Text))
             {
                 AddError(key.Place, below, "is not a valid name");
                 continue;
             }
 
-            Read(entry, value, below);
-            map[key.Text] = entry;
+            map[key.Text] = ReadGroup(type, value, below);
         }
     }
 
-    private void ReadMessages(IList messages, MessageDescriptor type, YamlTree tree, string path)
+    private void ReadList(IList list, FieldDescriptor field, YamlTree tree, string path)
     {
+        var hasGroups = MessagePaths.IsGroup(field);
         if (tree is not YamlTree.Sequence sequence)
         {
-            AddError(tree.Place, path, $"expected a list, found {tree.Description}; write [{{...}}, {{...}}]");
+            var items = hasGroups ? "{...}, {...}" : "...";
+            AddError(tree.Place, path, $"expected a list, found {tree.Description}; write [{items}]");
             return;
         }
 
-        for (var i = 0; i < sequence.Items.Count; i++)
+        foreach (var (index, item) in sequence.Items.Index())
         {
-            var child = type.Parser.ParseFrom(ByteString.Empty);
-            Places[$"{path}[{i}]"] = sequence.Items[i].Place;
-            Read(child, sequence.Items[i], $"{path}[{i}]");
-            messages.Add(child);
+            var below = $"{path}[{index}]";
+            Places[below] = item.Place;
+            list.Add(hasGroups ? ReadGroup(field.MessageType, item, below) : ReadValue(item, below));
         }
     }
 
-    private void ReadValues(IList values, YamlTree tree, string path)
+    private IMessage ReadGroup(MessageDescriptor type, YamlTree tree, string path)
     {
-        if (tree is not YamlTree.Sequence sequence)
+        var group = type.Parser.ParseFrom(ByteString.Empty);
+        Read(group, tree, path);
+        return group;
+    }
+
+    private Value ReadValue(YamlTree tree, string path)
+    {
+        if (YamlValue.ConvertSearched(tree, out var reason) is { } value)
         {
-            AddError(tree.Place, path, $"expected a list, found {tree.Description}; write [...]");
-            return;
+            return value;
         }
 
-        for (var i = 0; i < sequence.Items.Count; i++)
-        {
-            var item = sequence.Items[i];
-            Places[$"{path}[{i}]"] = item.Place;
-            if (YamlValue.ConvertSearched(item, out var reason) is not { } value)
-            {
-                AddError(item.Place, $"{path}[{i}]", reason);
-                value = Value.ForNull(); // a placeholder, so that the other values keep their indices
-            }
-
-            values.Add(value);
-        }
+        AddError(tree.Place, path, reason);
+        return Value.ForNull(); // a placeholder, so that the other values keep their indices
     }
 
     /// <summary>Returns false for text with surrogates, because protobuf rejects unpaired surrogates.</summary>

@@ -121,28 +121,23 @@ internal sealed record SweepFile(
     private static SweepSpec WithNetworks(SweepSpec spec, string path, SpecReader reader)
     {
         var folder = System.IO.Path.GetDirectoryName(System.IO.Path.GetFullPath(path))!;
+        spec = NetworkFields.ReplaceValues(spec, value =>
+            IsPath(value) ? System.IO.Path.GetFullPath(UserPath.Expand(value), folder) : value
+        );
         foreach (
-            var (field, value) in NetworkFields
-                .ValuesIn(spec)
-                .Where(network => !NetworkFields.IsUpload(network.Value) && !network.Value.Contains('\0'))
+            var (field, file) in NetworkFields.ValuesIn(spec).Where(one => IsPath(one.Value) && !File.Exists(one.Value))
         )
         {
-            var file = System.IO.Path.GetFullPath(UserPath.Expand(value), folder);
-            if (!File.Exists(file))
-            {
-                reader.AddError(
-                    reader.Places.GetValueOrDefault(field, new Place(1, 1)),
-                    field,
-                    $"there is no file {file}; give the path of a network saved by torch.export.save, relative to the sweep file"
-                );
-            }
+            reader.AddError(
+                reader.Places.GetValueOrDefault(field, new Place(1, 1)),
+                field,
+                $"there is no file {file}; give the path of a network saved by torch.export.save, relative to the sweep file"
+            );
         }
 
-        return NetworkFields.ReplaceValues(spec, value =>
-            NetworkFields.IsUpload(value) || value.Contains('\0')
-                ? value
-                : System.IO.Path.GetFullPath(UserPath.Expand(value), folder)
-        );
+        return spec;
+
+        static bool IsPath(string value) => !NetworkFields.IsUpload(value) && !value.Contains('\0');
     }
 
     private static void ReadEnvelope(YamlTree tree, SweepSpec spec, SpecReader reader)
@@ -286,16 +281,8 @@ internal sealed record SweepFile(
     private static string SuggestSimilarFile(string path)
     {
         var folder = System.IO.Path.GetDirectoryName(System.IO.Path.GetFullPath(path));
-        string[] here = Directory.Exists(folder)
-            ?
-            [
-                .. Directory
-                    .EnumerateFiles(folder, "*.y*ml")
-                    .Take(1000)
-                    .Select(file => System.IO.Path.GetFileName(file)),
-            ]
-            : [];
-        return NearestKey.Suggest(System.IO.Path.GetFileName(path), here);
+        var files = Directory.Exists(folder) ? Directory.EnumerateFiles(folder, "*.y*ml").Take(1000) : [];
+        return NearestKey.Suggest(System.IO.Path.GetFileName(path), files.Select(file => new FileInfo(file).Name));
     }
 
     private static SweepFile Unreadable(string path, string reason) =>

@@ -8,22 +8,14 @@ namespace DivCo.Cli.Spec;
 /// Parser for a single YAML document of limited size, without custom tags. Each use of an anchor counts toward the limit like a copy of its
 /// value, so a small file can't become a large tree.
 /// </summary>
-internal sealed class YamlReader
+internal sealed class YamlReader(Parser parser, List<Finding> findings)
 {
     public const int MaxBytes = 1024 * 1024;
     public const int MaxDepth = 32;
     public const int MaxNodes = 50_000;
 
-    private readonly Parser _parser;
-    private readonly List<Finding> _findings;
     private readonly Dictionary<string, YamlTree> _anchored = [];
     private int _nodes;
-
-    private YamlReader(Parser parser, List<Finding> findings)
-    {
-        _parser = parser;
-        _findings = findings;
-    }
 
     /// <summary>Parses a text. If the text isn't YAML or exceeds a limit, adds a finding and returns null.</summary>
     public static YamlTree? Read(string text, List<Finding> findings)
@@ -60,19 +52,15 @@ internal sealed class YamlReader
             $"YAML doesn't read {HiddenCharacters.Reveal($"{code[column.Value]}")} as what it looks like; type this line again"
         );
 
-    private YamlTree? ReadDocument()
+    private YamlTree ReadDocument()
     {
         Next(); // stream start
         if (Next() is StreamEnd end)
         {
-            _findings.Add(
-                new(
-                    PlaceOf(end.Start),
-                    "",
-                    "the file is empty; a sweep file starts with apiVersion: divco/v1 and kind: Sweep"
-                )
+            throw new RefusedException(
+                PlaceOf(end.Start),
+                "the file is empty; a sweep file starts with apiVersion: divco/v1 and kind: Sweep"
             );
-            return null;
         }
 
         var tree = ReadNode(Next(), depth: 0);
@@ -80,7 +68,7 @@ internal sealed class YamlReader
         return Next() is StreamEnd
             ? tree
             : throw new RefusedException(
-                PlaceOf(_parser.Current!.Start),
+                PlaceOf(parser.Current!.Start),
                 "a file can hold only one sweep; remove the other documents"
             );
     }
@@ -88,11 +76,7 @@ internal sealed class YamlReader
     private YamlTree ReadNode(ParsingEvent start, int depth)
     {
         var place = PlaceOf(start.Start);
-        if (depth > MaxDepth || ++_nodes > MaxNodes)
-        {
-            throw TooLarge(place);
-        }
-
+        CountNode(place, depth);
         if (start is AnchorAlias alias)
         {
             return Copy(alias.Value.Value, place, depth);
@@ -121,11 +105,7 @@ internal sealed class YamlReader
 
     private void Count(YamlTree tree, Place place, int depth)
     {
-        if (depth > MaxDepth || ++_nodes > MaxNodes)
-        {
-            throw TooLarge(place);
-        }
-
+        CountNode(place, depth);
         var inner = tree switch
         {
             YamlTree.Sequence sequence => sequence.Items,
@@ -138,8 +118,16 @@ internal sealed class YamlReader
         }
     }
 
-    private static RefusedException TooLarge(Place place) =>
-        new(place, $"too large: at most {MaxDepth} levels and {MaxNodes} values are allowed");
+    private void CountNode(Place place, int depth)
+    {
+        if (depth > MaxDepth || ++_nodes > MaxNodes)
+        {
+            throw new RefusedException(
+                place,
+                $"too large: at most {MaxDepth} levels and {MaxNodes} values are allowed"
+            );
+        }
+    }
 
     private YamlTree ReadValue(ParsingEvent start, Place place, int depth)
     {
@@ -194,11 +182,11 @@ internal sealed class YamlReader
             }
             else if (key is not YamlTree.Scalar named)
             {
-                _findings.Add(new(key.Place, "", $"{key.Description} cannot be a key"));
+                findings.Add(new(key.Place, "", $"{key.Description} cannot be a key"));
             }
             else if (!keys.TryAdd(named.Text, named.Place))
             {
-                _findings.Add(
+                findings.Add(
                     new(
                         key.Place,
                         "",
@@ -236,15 +224,15 @@ internal sealed class YamlReader
         bool moved;
         try
         {
-            moved = _parser.MoveNext();
+            moved = parser.MoveNext();
         }
         catch (Exception broken) when (broken is not YamlException)
         {
             // For some malformed texts, the parser throws exceptions other than YamlException.
-            throw new RefusedException(PlaceOf(_parser.Current?.End ?? Mark.Empty), "not valid YAML after this place");
+            throw new RefusedException(PlaceOf(parser.Current?.End ?? Mark.Empty), "not valid YAML after this place");
         }
 
-        return moved ? _parser.Current! : throw new RefusedException(new Place(1, 1), "the file ends unexpectedly");
+        return moved ? parser.Current! : throw new RefusedException(new Place(1, 1), "the file ends unexpectedly");
     }
 
     private static Place PlaceOf(Mark mark) => new((int)Math.Max(1, mark.Line), (int)Math.Max(1, mark.Column));
