@@ -28,18 +28,13 @@ internal static class DeviceCommands
 
         terminal.WriteTable(
             "no devices",
-            ["device", "trial", "model", "memory", "driver", "libtorch"],
-            devices.Select(device =>
-                (string[])
-                    [
-                        device.Id,
-                        device.TrialId.Length == 0 ? "free" : device.TrialId,
-                        device.Model,
-                        $"{device.MemoryBytes / Gibi:0} GiB",
-                        device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-",
-                        device.Libtorch,
-                    ]
-            )
+            devices,
+            ("device", device => device.Id),
+            ("trial", device => device.TrialId.Length == 0 ? "free" : device.TrialId),
+            ("model", device => device.Model),
+            ("memory", device => $"{device.MemoryBytes / Gibi:0} GiB"),
+            ("driver", device => device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-"),
+            ("libtorch", device => device.Libtorch)
         );
         if (devices.Select(device => device.HardwareClass).Distinct().ToList() is { Count: > 1 } classes)
         {

@@ -133,19 +133,14 @@ internal static class SweepCommands
 
         terminal.WriteTable(
             "no sweeps",
-            ["sweep", "state", "submitted", "by", "team", "best", "reason"],
-            sweeps.Select(sweep =>
-                (string[])
-                    [
-                        sweep.Id,
-                        Display.Format(sweep.Status.State),
-                        sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-",
-                        sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-",
-                        sweep.Status.HasTeam ? sweep.Status.Team : "-",
-                        sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : ""),
-                        sweep.Status.Reason,
-                    ]
-            )
+            sweeps,
+            ("sweep", sweep => sweep.Id),
+            ("state", sweep => Display.Format(sweep.Status.State)),
+            ("submitted", sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-"),
+            ("by", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
+            ("team", sweep => sweep.Status.HasTeam ? sweep.Status.Team : "-"),
+            ("best", sweep => sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : "")),
+            ("reason", sweep => sweep.Status.Reason)
         );
         return ExitCode.Ok;
     }

@@ -41,6 +41,9 @@ internal static class Display
     public static double? Metric(this Trial trial, string name) =>
         trial.Metrics.TryGetValue(name, out var value) ? value : null;
 
+    public static double? Metric(this Checkpoint checkpoint, string name) =>
+        checkpoint.Metrics.TryGetValue(name, out var value) ? value : null;
+
     /// <summary>Estimates how long a trial still has to train, from its current speed. Null if it isn't training, or if its speed isn't known.</summary>
     public static TimeSpan? EstimateTimeLeft(Trial trial, SweepSpec? spec)
     {

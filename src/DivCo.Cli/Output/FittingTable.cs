@@ -4,8 +4,9 @@ namespace DivCo.Cli.Output;
 
 /// <summary>A table column. In a narrow terminal, the column's text may be cut, or the whole column hidden.</summary>
 /// <param name="Rank">Columns with a lower rank get their space first. Columns of equal rank get it from left to right.</param>
+/// <param name="Read">Returns the column's cell for a row.</param>
 /// <param name="IsText">True if the column has text, which may be cut. Numbers are never cut.</param>
-internal sealed record Column(string Heading, int Rank, bool IsText = false);
+internal sealed record Column<T>(string Heading, int Rank, Func<T, Cell> Read, bool IsText = false);
 
 internal readonly record struct Cell(string Text, Color? Colour = null)
 {
@@ -20,41 +21,34 @@ internal static class FittingTable
 
     private const int LeastText = 12;
 
-    /// <param name="rows">Rows with one cell for each column.</param>
-    public static Table Create(IReadOnlyList<Column> columns, IReadOnlyList<IReadOnlyList<Cell>> rows, int width)
+    public static Table Create<T>(IReadOnlyList<Column<T>> columns, IReadOnlyList<T> rows, int width)
     {
         var widths = ComputeWidths(columns, rows, width);
         var table = new Table { Border = TableBorder.Simple };
         var shown = Enumerable.Range(0, columns.Count).Where(i => widths[i] > 0).ToList();
         foreach (var i in shown)
         {
-            table.AddColumn(new TableColumn(new Text(Truncate(columns[i].Heading, widths[i]))) { NoWrap = true });
+            table.AddColumn(new TableColumn(Render(columns[i].Heading, widths[i])) { NoWrap = true });
         }
 
         foreach (var row in rows)
         {
-            table.AddRow(shown.Select(i => new Text(Truncate(row[i].Text, widths[i]), new Style(row[i].Colour))));
+            table.AddRow(shown.Select(i => Render(columns[i].Read(row), widths[i])));
         }
 
         return table;
     }
 
     /// <summary>Returns the width of each column without its border. 0 means that the column is hidden.</summary>
-    internal static int[] ComputeWidths(
-        IReadOnlyList<Column> columns,
-        IReadOnlyList<IReadOnlyList<Cell>> rows,
-        int width
-    )
+    private static int[] ComputeWidths<T>(IReadOnlyList<Column<T>> columns, IReadOnlyList<T> rows, int width)
     {
         var widths = new int[columns.Count];
         var left = width - 1;
         foreach (var i in Enumerable.Range(0, columns.Count).OrderBy(i => columns[i].Rank))
         {
             // Hide columns whose cells are all empty.
-            var wanted =
-                rows.Count == 0 || rows.Any(row => row[i].Text.Length > 0)
-                    ? Math.Max(columns[i].Heading.Length, rows.Select(row => row[i].Text.Length).DefaultIfEmpty().Max())
-                    : 0;
+            var longest = rows.Select(row => columns[i].Read(row).Text.Length).DefaultIfEmpty().Max();
+            var wanted = rows.Count == 0 || longest > 0 ? Math.Max(columns[i].Heading.Length, longest) : 0;
             var taken =
                 wanted + Around <= left ? wanted
                 : columns[i].IsText && left - Around >= LeastText ? left - Around
@@ -66,5 +60,6 @@ internal static class FittingTable
         return widths;
     }
 
-    private static string Truncate(string text, int width) => text.Length <= width ? text : text[..(width - 1)] + "…";
+    private static Text Render(Cell cell, int width) =>
+        new(cell.Text.Length <= width ? cell.Text : cell.Text[..(width - 1)] + "…", new Style(cell.Colour));
 }

@@ -96,7 +96,7 @@ internal static class SweepEvents
             )
             {
                 var place = after.IsOnThisMachine() ? Display.FormatPath(checkpoint.Path) : checkpoint.Name;
-                yield return $"{trial.Id} checkpoint {place} {MetricNames.Diversity} {Terminal.FormatNumber(Diversity(checkpoint))}{FormatMetrics(checkpoint)}";
+                yield return $"{trial.Id} checkpoint {place} {MetricNames.Diversity} {Terminal.FormatNumber(checkpoint.Metric(MetricNames.Diversity))}{FormatMetrics(checkpoint)}";
             }
         }
     }
@@ -118,7 +118,4 @@ internal static class SweepEvents
                 .All.Where(name => MetricNames.IsEvaluated(name) && checkpoint.Metrics.ContainsKey(name))
                 .Select(name => $" {name} {Terminal.FormatNumber(checkpoint.Metrics[name])}")
         );
-
-    private static double? Diversity(Checkpoint checkpoint) =>
-        checkpoint.Metrics.TryGetValue(MetricNames.Diversity, out var value) ? value : null;
 }

@@ -28,15 +28,15 @@ internal static class SweepTables
             MetricNames.SamplesPerS,
         ];
         var best = ComparedMetric(sweep);
-        Column[] columns =
+        Column<Trial>[] columns =
         [
-            new("trial", 0),
-            new("state", 1),
-            new("step", 2),
-            new("left", 3),
-            new(MetricNames.Heading(best), 4),
-            new("parameters", 6, IsText: true),
-            .. metrics.Where(name => name != best).Select((name, i) => new Column(Heading(name), i < 1 ? 5 : 7 + i)),
+            new("trial", 0, trial => Index(trial)),
+            new("state", 1, StateOf),
+            new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
+            new("left", 3, trial => Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec))),
+            new(MetricNames.Heading(best), 4, trial => CreateValueCell(trial, best, sweep)),
+            new("parameters", 6, trial => Display.FormatParameters(trial), IsText: true),
+            .. metrics.Where(name => name != best).Select((name, i) => CreateColumn(name, i < 1 ? 5 : 7 + i)),
         ];
         var reasons = sweep
             .Status.Trials.Select(trial => (Trial: trial, Text: Remark(trial, isNormal: IsTraining(trial))))
@@ -54,26 +54,11 @@ internal static class SweepTables
             )
             .Take(room)
             .ToList();
-        var rows = sweep
-            .Status.Trials.Where(shown.Contains)
-            .Select(trial =>
-                (IReadOnlyList<Cell>)
-                    [
-                        Index(trial),
-                        StateOf(trial),
-                        $"{trial.Step}/{trial.Steps}",
-                        Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec)),
-                        CreateValueCell(trial, best, sweep),
-                        Display.FormatParameters(trial),
-                        .. metrics.Where(name => name != best).Select(name => (Cell)FormatMetric(trial, name)),
-                    ]
-            )
-            .ToList();
         var hidden = sweep.Status.Trials.Count - shown.Count;
         return new Rows([
             new Text($"{sweep.Id} {Display.Format(sweep.Status.State)}  {sweep.Status.Reason}"),
             new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
-            FittingTable.Create(columns, rows, width),
+            FittingTable.Create(columns, [.. sweep.Status.Trials.Where(shown.Contains)], width),
             .. hidden > 0 ? (IRenderable[])[new Text($"and {Display.Count(hidden, "more trial")}")] : [],
             .. reasons,
         ]);
@@ -180,45 +165,28 @@ internal static class SweepTables
         return console.Profile.Height > 2 ? console.Profile.Height : UsualHeight;
     }
 
-    private static Table CreateSummaryTable(Sweep sweep, IEnumerable<Trial> trials, int width)
+    private static Table CreateSummaryTable(Sweep sweep, IReadOnlyList<Trial> trials, int width)
     {
         var compared = ComparedMetric(sweep);
         string[] metrics =
         [
-            .. (
-                (string[])
-                    [
-                        MetricNames.LossG,
-                        MetricNames.LossD,
-                        MetricNames.LossAdv,
-                        .. GetLossNames(sweep),
-                        MetricNames.Diversity,
-                    ]
-            ).Where(name => name != compared),
+            MetricNames.LossG,
+            MetricNames.LossD,
+            MetricNames.LossAdv,
+            .. GetLossNames(sweep),
+            MetricNames.Diversity,
         ];
-        Column[] columns =
+        Column<Trial>[] columns =
         [
-            new("trial", 0),
-            new("state", 1),
-            new("step", 2),
-            new(MetricNames.Heading(compared), 3),
-            new("", 4),
-            new("parameters", 5, IsText: true),
-            .. metrics.Select((name, i) => new Column(name, 6 + i)),
+            new("trial", 0, trial => trial.Id),
+            new("state", 1, StateOf),
+            new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
+            new(MetricNames.Heading(compared), 3, trial => CreateValueCell(trial, compared, sweep)),
+            new("", 4, trial => new Cell(DescribeStanding(trial, sweep), Color.Green)),
+            new("parameters", 5, trial => Display.FormatParameters(trial), IsText: true),
+            .. metrics.Where(name => name != compared).Select((name, i) => CreateColumn(name, 6 + i)),
         ];
-        var rows = trials.Select(trial =>
-            (IReadOnlyList<Cell>)
-                [
-                    trial.Id,
-                    StateOf(trial),
-                    $"{trial.Step}/{trial.Steps}",
-                    CreateValueCell(trial, compared, sweep),
-                    new Cell(DescribeStanding(trial, sweep), Color.Green),
-                    Display.FormatParameters(trial),
-                    .. metrics.Select(name => (Cell)FormatMetric(trial, name)),
-                ]
-        );
-        return FittingTable.Create(columns, [.. rows], width);
+        return FittingTable.Create(columns, trials, width);
     }
 
     /// <summary>Explains the metric by which trials are compared.</summary>
@@ -291,19 +259,25 @@ internal static class SweepTables
     private static int SortKey(Trial trial) => trial.HasRank ? trial.Rank : int.MaxValue;
 
     /// <summary>Writes a table. If there are no rows, writes <paramref name="none"/> instead.</summary>
-    /// <param name="headings">Headings of the columns, the most important first. A narrow terminal hides the last columns.</param>
-    public static void WriteTable(this Terminal terminal, string none, string[] headings, IEnumerable<string[]> rows)
+    /// <param name="columns">The columns, the most important first. A narrow terminal hides the last ones.</param>
+    public static void WriteTable<T>(
+        this Terminal terminal,
+        string none,
+        IReadOnlyList<T> rows,
+        params (string Heading, Func<T, Cell> Read)[] columns
+    )
     {
-        var cells = rows.Select(row => (IReadOnlyList<Cell>)[.. row.Select(cell => (Cell)cell)]).ToList();
-        if (cells.Count == 0)
+        if (rows.Count == 0)
         {
             terminal.Out.WriteLine(none);
             return;
         }
 
         var console = terminal.CreateConsole();
-        var columns = headings.Select((heading, i) => new Column(heading, i, IsText: i == headings.Length - 1));
-        console.Write(FittingTable.Create([.. columns], cells, console.Profile.Width));
+        var ranked = columns.Select(
+            (one, i) => new Column<T>(one.Heading, i, one.Read, IsText: i == columns.Length - 1)
+        );
+        console.Write(FittingTable.Create([.. ranked], rows, console.Profile.Width));
     }
 
     private static Cell StateOf(Trial trial) =>
@@ -324,7 +298,8 @@ internal static class SweepTables
     private static IEnumerable<string> GetLossNames(Sweep sweep) =>
         KnownMetrics.DiversityTerms.Where(name => sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(name)));
 
-    private static string Heading(string metric) => metric == MetricNames.SamplesPerS ? "samples/s" : metric;
+    private static Column<Trial> CreateColumn(string metric, int rank) =>
+        new(metric == MetricNames.SamplesPerS ? "samples/s" : metric, rank, trial => FormatMetric(trial, metric));
 
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 

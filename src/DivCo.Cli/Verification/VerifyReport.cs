@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Output;
 
@@ -24,18 +23,13 @@ internal static class VerifyReport
 
         terminal.WriteTable(
             "no runs",
-            ["run", "step", "seconds", "weights sha256", "state sha256", ""],
-            runs.Select(run =>
-                (string[])
-                    [
-                        $"{run.Run}",
-                        $"{run.Step}",
-                        run.Seconds.ToString("F1", CultureInfo.InvariantCulture),
-                        ShortenHash(run.WeightsSha256),
-                        ShortenHash(run.StateSha256),
-                        differing.Contains(run) ? "differs" : "",
-                    ]
-            )
+            runs,
+            ("run", run => $"{run.Run}"),
+            ("step", run => $"{run.Step}"),
+            ("seconds", run => $"{run.Seconds:F1}"),
+            ("weights sha256", run => ShortenHash(run.WeightsSha256)),
+            ("state sha256", run => ShortenHash(run.StateSha256)),
+            ("", run => differing.Contains(run) ? "differs" : "")
         );
         terminal.Out.WriteLine($"hardware class: {hardwareClass}");
         terminal.Out.WriteLine(

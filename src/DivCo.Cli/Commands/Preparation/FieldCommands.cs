@@ -17,7 +17,7 @@ internal static class FieldCommands
     public static Task<ExitCode> ExplainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var asked = arguments.GetValue(Arguments.Field);
-        var found = asked is null ? SweepFields.All : Find(asked);
+        IReadOnlyList<SpecField> found = asked is null ? SweepFields.All : Find(asked);
         if (found.Count == 0 && KnownMetrics.Describe(asked!) is { Length: > 0 } meaning)
         {
             if (terminal.Json)
@@ -56,8 +56,10 @@ internal static class FieldCommands
         {
             terminal.WriteTable(
                 "",
-                ["field", "default", "description"],
-                found.Select(field => (string[])[field.Path, field.Default?.Text ?? "-", field.Help])
+                found,
+                ("field", field => field.Path),
+                ("default", field => field.Default?.Text ?? "-"),
+                ("description", field => field.Help)
             );
         }
 

@@ -24,20 +24,18 @@ internal static class CheckpointsCommand
         var metric = SweepTables.ComparedMetric(await connection.GetSweep(TrialId.Parse(trial).Sweep));
         terminal.WriteTable(
             "no checkpoints yet",
-            ["checkpoint", "step", MetricNames.Heading(metric), "weights sha256", "path"],
-            checkpoints.Select(checkpoint =>
-                (string[])
-                    [
-                        checkpoint.Name,
-                        $"{checkpoint.Step}",
-                        Terminal.FormatNumber(checkpoint.Metrics.TryGetValue(metric, out var value) ? value : null),
-                        checkpoint.WeightsSha256,
-                        Path.Exists(checkpoint.Path)
-                            ? Display.FormatPath(checkpoint.Path)
-                            : $"on the cluster: {Display.Program} download {trial}@{checkpoint.Step}",
-                    ]
-            )
+            checkpoints,
+            ("checkpoint", one => one.Name),
+            ("step", one => $"{one.Step}"),
+            (MetricNames.Heading(metric), one => Terminal.FormatNumber(one.Metric(metric))),
+            ("weights sha256", one => one.WeightsSha256),
+            ("path", one => Locate(one))
         );
         return ExitCode.Ok;
+
+        string Locate(Checkpoint checkpoint) =>
+            Path.Exists(checkpoint.Path)
+                ? Display.FormatPath(checkpoint.Path)
+                : $"on the cluster: {Display.Program} download {trial}@{checkpoint.Step}";
     }
 }
