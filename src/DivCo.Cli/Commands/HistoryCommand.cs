@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -19,40 +18,17 @@ internal static class HistoryCommand
             new HistoryRequest { TrialId = arguments.GetValue(Arguments.Trial) },
             connection.Deadline
         );
-        var reports = new List<MetricsReport>();
-        await foreach (var report in call.ResponseStream.ReadAllAsync(cancel))
-        {
-            if (terminal.Json)
-            {
-                terminal.WriteJson(report);
-            }
-            else
-            {
-                reports.Add(report);
-            }
-        }
-
+        var reports = await call.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
+        var names = KnownMetrics.Sort(reports.SelectMany(report => report.Metrics.Keys));
         if (!terminal.Json)
         {
-            var names = KnownMetrics.Sort(reports.SelectMany(report => report.Metrics.Keys));
             terminal.Out.WriteLine(string.Join(',', ["step", "at", .. names]));
-            foreach (var report in reports)
-            {
-                terminal.Out.WriteLine(
-                    string.Join(
-                        ',',
-                        [
-                            $"{report.Step}",
-                            report.At?.ToDateTimeOffset().ToString("O") ?? "",
-                            .. names.Select(name =>
-                                report.Metrics.TryGetValue(name, out var value)
-                                    ? value.ToString("R", CultureInfo.InvariantCulture)
-                                    : ""
-                            ),
-                        ]
-                    )
-                );
-            }
+        }
+
+        foreach (var report in reports)
+        {
+            var values = names.Select(name => report.Metrics.TryGetValue(name, out var value) ? $",{value:R}" : ",");
+            terminal.WriteResult(report, $"{report.Step},{report.At?.ToDateTimeOffset():O}{string.Concat(values)}");
         }
 
         return ExitCode.Ok;

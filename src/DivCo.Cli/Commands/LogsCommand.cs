@@ -20,14 +20,7 @@ internal static class LogsCommand
         );
         await foreach (var line in call.ResponseStream.ReadAllAsync(cancel))
         {
-            if (terminal.Json)
-            {
-                terminal.WriteJson(line);
-            }
-            else
-            {
-                terminal.Out.WriteLine(Display.Format(line));
-            }
+            terminal.WriteResult(line, Display.Format(line));
         }
 
         return ExitCode.Ok;

@@ -17,73 +17,50 @@ internal static class WhyCommand
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         var id = arguments.GetValue(Arguments.SweepOrTrial)!;
-        if (!TrialId.TryParse(id, out _))
+        if (TrialId.TryParse(id, out _))
         {
-            return ExplainSweep(await connection.GetSweep(id, withTrials: true), terminal);
+            var trial = await connection.GetTrial(id);
+            terminal.WriteResult(trial, Explain(trial));
         }
-
-        var trial = await connection.GetTrial(id);
-        if (terminal.Json)
+        else
         {
-            terminal.WriteJson(trial);
-            return ExitCode.Ok;
-        }
-
-        terminal.Out.WriteLine(Display.FormatState(trial.Id, trial.State, trial.Reason));
-        foreach (
-            var (what, text) in ((string, string)[])
-                [
-                    ("parameters", Display.FormatParameters(trial)),
-                    ("chosen", trial.SearchReason),
-                    ("early stopping", trial.StoppingReason),
-                    ("reused", DescribeReuse(trial)),
-                    ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
-                ]
-        )
-        {
-            if (text.Length > 0)
-            {
-                terminal.Out.WriteLine($"  {what, -12}{text}");
-            }
-        }
-
-        WriteTime(trial.TimeSpent, terminal);
-        foreach (var one in trial.Events)
-        {
-            terminal.Out.WriteLine(
-                $"  {one.At.ToDateTimeOffset():yyyy-MM-dd HH:mm:ss}  step {one.Step, -8}{one.Kind, -15}{one.Text}"
-            );
+            var sweep = await connection.GetSweep(id, withTrials: true);
+            terminal.WriteResult(sweep, Explain(sweep));
         }
 
         return ExitCode.Ok;
     }
 
-    /// <summary>Shows a sweep's state with the reason, and how its trials spent their time.</summary>
-    private static ExitCode ExplainSweep(Sweep sweep, Terminal terminal)
+    private static IEnumerable<string> Explain(Trial trial)
     {
-        if (terminal.Json)
-        {
-            terminal.WriteJson(sweep);
-            return ExitCode.Ok;
-        }
-
-        terminal.Out.WriteLine($"{sweep.Id} {Display.Format(sweep.Status.State)}: {sweep.Status.Reason}");
-        WriteTime(sweep.Status.TimeSpent, terminal);
-        foreach (var trial in sweep.Status.Trials.Where(trial => trial.Waiting.Length > 0))
-        {
-            terminal.Out.WriteLine($"  {trial.Id}: {trial.Waiting}");
-        }
-
-        return ExitCode.Ok;
+        (string Name, string Text)[] facts =
+        [
+            ("parameters", Display.FormatParameters(trial)),
+            ("chosen", trial.SearchReason),
+            ("early stopping", trial.StoppingReason),
+            ("reused", DescribeReuse(trial)),
+            ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
+        ];
+        return
+        [
+            Display.FormatState(trial.Id, trial.State, trial.Reason),
+            .. facts.Where(fact => fact.Text.Length > 0).Select(fact => $"  {fact.Name, -11} {fact.Text}"),
+            .. Explain(trial.TimeSpent),
+            .. trial.Events.Select(one =>
+                $"  {one.At?.ToDateTimeOffset():yyyy-MM-dd HH:mm:ss}  step {one.Step, -8}{one.Kind, -15}{one.Text}"
+            ),
+        ];
     }
 
-    private static void WriteTime(TimeSpent? time, Terminal terminal)
-    {
-        foreach (var line in time is null ? ["time        unknown"] : TimeTable.Explain(time))
-        {
-            terminal.Out.WriteLine($"  {line}");
-        }
-    }
+    private static IEnumerable<string> Explain(Sweep sweep) =>
+        [
+            Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason),
+            .. Explain(sweep.Status.TimeSpent),
+            .. sweep.Status.Trials.Where(one => one.Waiting.Length > 0).Select(one => $"  {one.Id}: {one.Waiting}"),
+        ];
+
+    private static IEnumerable<string> Explain(TimeSpent? time) =>
+        time is null ? ["  time        unknown"] : TimeTable.Explain(time).Select(line => $"  {line}");
 
     private static string DescribeReuse(Trial trial) =>
         trial.Reused is { } reused

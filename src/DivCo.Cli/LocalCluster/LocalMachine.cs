@@ -2,13 +2,11 @@ using System.Runtime.InteropServices;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.LocalCluster;
 
-/// <summary>Finds the devices of this machine, and recommends settings for them.</summary>
+/// <summary>Finds the devices of this machine.</summary>
 internal static class LocalMachine
 {
     private const string Driver = "libcuda.so.1";
@@ -62,14 +60,6 @@ internal static class LocalMachine
 
     public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel) =>
         (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel)).Gpus.Count > 0;
-
-    /// <summary>Returns settings with which a sweep would train faster on this machine.</summary>
-    /// <param name="complete">The spec with its defaults.</param>
-    public static async Task<IReadOnlyList<SpeedAdvice>> RecommendAsync(
-        SweepSpec complete,
-        Terminal terminal,
-        CancellationToken cancel
-    ) => SpeedAdvice.For(complete, await HasGpusAsync(terminal, cancel));
 
     private static async Task<FoundDevices> FindAsync(DeviceChoice choice, CancellationToken cancel)
     {

@@ -25,7 +25,7 @@ internal static class SweepProgress
                 // The last revision is the command's result, which the caller writes.
                 if (terminal.Json && !sweep.HasEnded())
                 {
-                    terminal.Out.WriteLine(SweepJson.Message(sweep).ToJsonString());
+                    terminal.Out.WriteLine(JsonOutput.ToJson(sweep).ToJsonString());
                 }
 
                 Remember(sweep);

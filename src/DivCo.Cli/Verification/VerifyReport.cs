@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using DivCo.Cli.Output;
 
 namespace DivCo.Cli.Verification;
@@ -39,30 +38,28 @@ internal static class VerifyReport
         );
     }
 
-    private static JsonObject ToJson(
+    private static object ToJson(
         string hardwareClass,
         IReadOnlyList<VerifiedRun> runs,
         IReadOnlyList<VerifiedRun> differing
     ) =>
-        new()
+        new
         {
-            ["identical"] = differing.Count == 0,
-            ["differing"] = new JsonArray([.. differing.Select(run => JsonValue.Create(run.Run.Name))]),
-            ["runs"] = new JsonArray([
-                .. runs.Select(run => new JsonObject
-                {
-                    ["name"] = run.Run.Name,
-                    ["workers"] = run.Run.Last.Workers,
-                    ["processes"] = run.Run.Last.Processes,
-                    ["killed"] = run.Run.Killed,
-                    ["resumed"] = run.Run.Resumed,
-                    ["step"] = run.Step,
-                    ["weights_sha256"] = run.WeightsSha256,
-                    ["state_sha256"] = run.StateSha256,
-                    ["seconds"] = run.Seconds,
-                }),
-            ]),
-            ["hardware_class"] = hardwareClass,
+            identical = differing.Count == 0,
+            differing = differing.Select(run => run.Run.Name),
+            runs = runs.Select(run => new
+            {
+                run.Run.Name,
+                run.Run.Last.Workers,
+                run.Run.Last.Processes,
+                run.Run.Killed,
+                run.Run.Resumed,
+                run.Step,
+                run.WeightsSha256,
+                run.StateSha256,
+                run.Seconds,
+            }),
+            hardwareClass,
         };
 
     private static string ShortenHash(string hash) => hash[..Math.Min(ShortHash, hash.Length)];

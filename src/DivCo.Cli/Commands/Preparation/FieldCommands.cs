@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -20,15 +19,7 @@ internal static class FieldCommands
         IReadOnlyList<SpecField> found = asked is null ? SweepFields.All : Find(asked);
         if (found.Count == 0 && KnownMetrics.Describe(asked!) is { Length: > 0 } meaning)
         {
-            if (terminal.Json)
-            {
-                terminal.WriteJson(new JsonObject { ["metric"] = asked, ["help"] = meaning });
-            }
-            else
-            {
-                terminal.Out.WriteLine($"{asked}, a metric of trials: {meaning}");
-            }
-
+            terminal.WriteResult(new { metric = asked, help = meaning }, $"{asked}, a metric of trials: {meaning}");
             return Task.FromResult(ExitCode.Ok);
         }
 
@@ -46,7 +37,7 @@ internal static class FieldCommands
 
         if (terminal.Json)
         {
-            terminal.WriteJson(new JsonObject { ["fields"] = new JsonArray([.. found.Select(ToJson)]) });
+            terminal.WriteJson(new { fields = found.Select(ToJson) });
         }
         else if (found is [var only])
         {
@@ -86,20 +77,12 @@ internal static class FieldCommands
             .. Below("parameters.").Select(path => $"trial.{path}"),
             .. Below("spec.parameters.").Select(path => $"trial.{path}"),
         ];
-        return meant
-            .Select(path => SweepFields.All.Where(field => field.Path == path).ToList())
-            .FirstOrDefault(fields => fields.Count > 0)
-            ?? meant
-                .Select(path =>
-                    SweepFields.All.Where(field => field.Path.StartsWith(path + ".", StringComparison.Ordinal)).ToList()
-                )
-                .FirstOrDefault(fields => fields.Count > 0)
-            ?? (
-                SweepFields.All.Where(field => field.Path.EndsWith($".{asked}", StringComparison.Ordinal)).ToList()
-                    is [var only]
-                    ? [only]
-                    : []
-            );
+        var exact = meant.Select(path => Where(field => field == path));
+        var groups = meant.Select(path => Where(field => field.StartsWith($"{path}.")));
+        return exact.Concat(groups).FirstOrDefault(fields => fields.Count > 0)
+            ?? (Where(field => field.EndsWith($".{asked}")) is [var only] ? [only] : []);
+
+        static List<SpecField> Where(Func<string, bool> fits) => [.. SweepFields.All.Where(field => fits(field.Path))];
 
         string[] Below(string group) =>
             asked.StartsWith(group, StringComparison.Ordinal) ? [asked[group.Length..]] : [];
@@ -142,13 +125,13 @@ internal static class FieldCommands
         }}}}}}";
     }
 
-    private static JsonNode ToJson(SpecField field) =>
-        new JsonObject
+    private static object ToJson(SpecField field) =>
+        new
         {
-            ["field"] = field.Path,
-            ["help"] = field.Help,
-            ["values"] = field.Rule.Allowed,
-            ["default"] = field.Default?.Text,
-            ["only"] = field.When?.Text,
+            field = field.Path,
+            field.Help,
+            values = field.Rule.Allowed,
+            @default = field.Default?.Text,
+            only = field.When?.Text,
         };
 }

@@ -44,7 +44,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines)
                 .OfType<string>(),
         ];
         return new ImageReport(
-            PlainResult.ToJson(
+            JsonOutput.ToJson(
                 new
                 {
                     path = trial.Dataset.Path,

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
@@ -102,36 +101,34 @@ internal static class MachineReport
         }
     }
 
-    private static JsonObject ToJson(
+    private static object ToJson(
         GpuDriver driver,
         TorchInstallation? libtorch,
         string? unusable,
-        IEnumerable<string> obstacles
+        List<string> obstacles
     ) =>
-        new()
+        new
         {
-            ["gpus"] = new JsonArray([
-                .. driver.Gpus.Select(gpu => new JsonObject
-                {
-                    ["number"] = gpu.Number,
-                    ["id"] = $"GPU-{gpu.Id}",
-                    ["model"] = gpu.Model,
-                    ["memory_bytes"] = gpu.MemoryBytes,
-                    ["memory_used_bytes"] = Nvml.ReadUsedBytes(gpu.Id),
-                    ["compute_capability"] = $"{gpu.ComputeCapability}",
-                }),
-            ]),
-            ["cpu"] = new JsonObject { ["threads"] = Environment.ProcessorCount, ["model"] = Processor.Model },
-            ["driver"] = driver.Cuda is { } cuda ? $"{cuda}" : null,
-            ["libtorch"] = libtorch is null
+            gpus = driver.Gpus.Select(gpu => new
+            {
+                gpu.Number,
+                id = $"GPU-{gpu.Id}",
+                gpu.Model,
+                gpu.MemoryBytes,
+                memory_used_bytes = Nvml.ReadUsedBytes(gpu.Id),
+                compute_capability = $"{gpu.ComputeCapability}",
+            }),
+            cpu = new { threads = Environment.ProcessorCount, Processor.Model },
+            driver = driver.Cuda?.ToString(),
+            libtorch = libtorch is null
                 ? null
-                : new JsonObject
+                : new
                 {
-                    ["folder"] = libtorch.Folder,
-                    ["version"] = libtorch.Version,
-                    ["cuda"] = libtorch.Cuda is { } built ? $"{built}" : null,
+                    libtorch.Folder,
+                    libtorch.Version,
+                    cuda = libtorch.Cuda?.ToString(),
                 },
-            ["gpus_unusable"] = unusable,
-            ["obstacles"] = new JsonArray([.. obstacles.Select(obstacle => JsonValue.Create(obstacle))]),
+            gpus_unusable = unusable,
+            obstacles,
         };
 }

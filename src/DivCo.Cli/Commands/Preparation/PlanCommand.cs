@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -47,72 +46,43 @@ internal static class PlanCommand
             );
         }
 
-        var measured = await MeasureAsync(spec, seconds: 5, terminal, cancel);
-        if (measured?.Cost is not { } cost)
-        {
-            throw new CommandException(
+        var measured = await MeasureAsync(spec, seconds: 5, terminal, cancel)
+            ?? throw new CommandException(
                 ExitCode.Failed,
                 "can't estimate the cost: this machine can't train a trial; see the errors above"
             );
-        }
-
-        var advice = await LocalMachine.RecommendAsync(spec, terminal, cancel);
-        Show(SweepCost.Estimate(spec, devices, cost), measured, CountCacheBytes(spec), advice, terminal);
-        if (
-            !terminal.Json
-            && SpeedAdvice.Instructions is { } instructions
-            && !await LocalMachine.HasGpusAsync(terminal, cancel)
-        )
-        {
-            terminal.Out.WriteLine(instructions);
-        }
-
-        return ExitCode.Ok;
-    }
-
-    private static void Show(
-        SweepCost plan,
-        StepMeasurement? measured,
-        long? cacheBytes,
-        IReadOnlyList<SpeedAdvice> advice,
-        Terminal terminal
-    )
-    {
-        if (terminal.Json)
-        {
-            terminal.WriteJson(
-                new JsonObject
-                {
-                    ["trials"] = plan.Trials,
-                    ["at_once"] = plan.MaxConcurrent,
-                    ["devices"] = plan.Devices,
-                    ["share_of_steps"] = plan.Share,
-                    ["wall_seconds"] = plan.Wall.TotalSeconds,
-                    ["device_hours"] = plan.DeviceTime.TotalHours,
-                    ["memory_bytes"] = measured?.MemoryBytes,
-                    ["disk_bytes"] = measured?.CheckpointBytes * plan.Checkpoints,
-                    ["cache_bytes"] = cacheBytes,
-                    ["grounds"] = new JsonArray([.. plan.Explanations.Select(ground => JsonValue.Create(ground))]),
-                    ["recommended"] = ValidateCommand.AdviceToJson(advice),
-                }
-            );
-            return;
-        }
-
-        var table = FormattableString.Invariant(
-            $"""
-            {Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(
+        var plan = SweepCost.Estimate(spec, devices, measured.Cost);
+        var (diskBytes, cacheBytes) = (measured.CheckpointBytes * plan.Checkpoints, CountCacheBytes(spec));
+        var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel);
+        var advice = SpeedAdvice.For(spec, hasGpus);
+        terminal.WriteResult(
+            new
+            {
+                plan.Trials,
+                at_once = plan.MaxConcurrent,
                 plan.Devices,
-                "device"
-            )}
-              wall time    {Display.Format(plan.Wall)}
-              device time  {plan.DeviceTime.TotalHours:0.##} h
-              memory       {FormatSize(measured?.MemoryBytes)} per device
-              disk         {FormatSize(measured?.CheckpointBytes * plan.Checkpoints)} of checkpoints
-              cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}
-            """
+                share_of_steps = plan.Share,
+                wall_seconds = plan.Wall.TotalSeconds,
+                device_hours = plan.DeviceTime.TotalHours,
+                measured.MemoryBytes,
+                diskBytes,
+                cacheBytes,
+                grounds = plan.Explanations,
+                recommended = ValidateCommand.AdviceToJson(advice),
+            },
+            [
+                $"{Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(plan.Devices, "device")}",
+                $"  wall time    {Display.Format(plan.Wall)}",
+                $"  device time  {plan.DeviceTime.TotalHours:0.##} h",
+                $"  memory       {FormatSize(measured.MemoryBytes)} per device",
+                $"  disk         {FormatSize(diskBytes)} of checkpoints",
+                $"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}",
+                .. plan.Explanations,
+                .. advice.Select(one => $"{one}"),
+                .. !hasGpus && SpeedAdvice.Instructions is { } instructions ? [instructions] : (string[])[],
+            ]
         );
-        terminal.Out.WriteLine(string.Join('\n', [table, .. plan.Explanations, .. advice.Select(one => $"{one}")]));
+        return ExitCode.Ok;
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>

@@ -49,30 +49,31 @@ internal static class ValidateCommand
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
         var complete = code == ExitCode.Ok ? SweepDefaults.Apply(file.Spec) : null;
+        var advice = complete is null
+            ? []
+            : SpeedAdvice.For(complete, await LocalMachine.HasGpusAsync(terminal, cancel));
         if (terminal.Json)
         {
             // The error messages so far are about images, so their field is trial.dataset.
             var ofImages = terminal.ErrorMessages.Select(message => new Violation("trial.dataset", message));
             terminal.WriteJson(
-                new JsonObject
+                new
                 {
-                    ["valid"] = code == ExitCode.Ok,
-                    ["errors"] = FindingsToJson(file.With(ofImages, []).Errors),
-                    ["warnings"] = FindingsToJson(file.Warnings),
-                    ["spec"] = complete is null ? null : SweepJson.Message(complete),
-                    ["images"] = images,
-                    ["start"] = start,
-                    ["least_memory_bytes"] = memory is null
+                    valid = code == ExitCode.Ok,
+                    errors = file.With(ofImages, []).Errors.Select(ToJson),
+                    warnings = file.Warnings.Select(ToJson),
+                    spec = complete is null ? null : JsonOutput.ToJson(complete),
+                    images,
+                    start,
+                    least_memory_bytes = memory is null
                         ? null
-                        : new JsonObject
+                        : new
                         {
-                            ["cpu"] = memory.CpuBytes(),
-                            ["gpu"] = memory.GpuBytes,
-                            ["host_of_gpu"] = memory.StateBytes,
+                            cpu = memory.CpuBytes(),
+                            gpu = memory.GpuBytes,
+                            host_of_gpu = memory.StateBytes,
                         },
-                    ["recommended"] = complete is null
-                        ? null
-                        : AdviceToJson(await LocalMachine.RecommendAsync(complete, terminal, cancel)),
+                    recommended = complete is null ? null : AdviceToJson(advice),
                 }
             );
             return code;
@@ -93,9 +94,9 @@ internal static class ValidateCommand
             terminal.Out.WriteLine($"a worker of the largest trial needs {memory}");
         }
 
-        foreach (var advice in await LocalMachine.RecommendAsync(complete, terminal, cancel))
+        foreach (var one in advice)
         {
-            terminal.Out.WriteLine($"{advice}");
+            terminal.Out.WriteLine($"{one}");
         }
 
         terminal.Out.WriteLine(
@@ -140,14 +141,12 @@ internal static class ValidateCommand
             : $"{search}, at most {trials}";
     }
 
-    private static JsonArray FindingsToJson(IEnumerable<Finding> findings) =>
-        new([
-            .. findings.Select(finding => new JsonObject
-            {
-                ["line"] = finding.Place.Line,
-                ["column"] = finding.Place.Column,
-                ["field"] = finding.Field,
-                ["message"] = finding.Description,
-            }),
-        ]);
+    private static object ToJson(Finding finding) =>
+        new
+        {
+            finding.Place.Line,
+            finding.Place.Column,
+            finding.Field,
+            message = finding.Description,
+        };
 }

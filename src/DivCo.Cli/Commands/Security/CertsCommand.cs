@@ -27,6 +27,9 @@ internal static class CertsCommand
         folder.Write("silo", silo);
         folder.Write("api", api);
         var (ca, until) = (folder.PathOf("ca", "crt"), silo.NotAfter.ToUniversalTime().ToString("u"));
+        var origin = isNew
+            ? $"created a new authority: {ca} (keep its private key off the servers)"
+            : $"used the existing authority: {ca}";
         terminal.WriteResult(
             new
             {
@@ -35,18 +38,9 @@ internal static class CertsCommand
                 hosts,
                 not_after = until,
             },
-            $"""
-            {(
-                isNew
-                    ? $"created a new authority: {ca} (keep its private key off the servers)"
-                    : $"used the existing authority: {ca}"
-            )}
-            for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf(
-                "api",
-                "crt"
-            )} and api.key; valid until {until}
-            start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={ca}
-            """
+            origin,
+            $"for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf("api", "crt")} and api.key; valid until {until}",
+            $"start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={ca}"
         );
         return Task.FromResult(ExitCode.Ok);
     }
