@@ -14,12 +14,12 @@ namespace DivCo.Bench;
 /// </summary>
 internal static class BenchSpec
 {
-    /// <returns>The spec. If the file has errors, prints them and returns null.</returns>
-    public static SweepSpec? Read(ParseResult arguments, Terminal terminal) =>
+    /// <exception cref="CommandException">The file has errors, which were printed.</exception>
+    public static SweepSpec Read(ParseResult arguments, Terminal terminal) =>
         Read(arguments.GetValue(Arguments.File)!, terminal);
 
     /// <inheritdoc cref="Read(ParseResult, Terminal)"/>
-    public static SweepSpec? Read(string file, Terminal terminal) =>
+    public static SweepSpec Read(string file, Terminal terminal) =>
         SpecInput.Read(SweepFile.Read(file).RequireFolders(), terminal);
 
     /// <param name="steps">Number of measured steps. The trial gets additional steps to warm up, until its first report.</param>

@@ -26,11 +26,7 @@ internal static class CheckpointBench
 
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        if (BenchSpec.Read(arguments, terminal) is not { } spec)
-        {
-            return Task.FromResult(ExitCode.Usage);
-        }
-
+        var spec = BenchSpec.Read(arguments, terminal);
         var report = new BenchReport("checkpoint");
         var trial = BenchTrial.Create(spec);
         var device = BenchTrial.PlaceOn(arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All);

@@ -39,19 +39,12 @@ internal sealed class Comparison(
     )
     {
         var steps = arguments.GetValue(BenchOptions.Steps);
-        var specs = BenchSpec.Read(arguments, terminal) is { } given
-            ? workers.ToDictionary(count => count, count => BenchSpec.Create(given, count, steps))
-            : null;
+        var given = BenchSpec.Read(arguments, terminal);
+        var specs = workers.ToDictionary(count => count, count => BenchSpec.Create(given, count, steps));
         var besides = (arguments.GetValue(BenchOptions.Beside) ?? [])
             .Distinct()
-            .ToDictionary(
-                file => file,
-                file => BenchSpec.Read(file, terminal) is { } other ? BenchSpec.Create(other, 1, steps) : null
-            );
-        if (
-            specs?.Values.Concat(besides.Values).All(spec => spec is not null && BenchSpec.IsValid(spec, terminal))
-            != true
-        )
+            .ToDictionary(file => file, file => BenchSpec.Create(BenchSpec.Read(file, terminal), 1, steps));
+        if (!specs.Values.Concat(besides.Values).All(spec => BenchSpec.IsValid(spec, terminal)))
         {
             return null;
         }
@@ -74,7 +67,7 @@ internal sealed class Comparison(
             );
             foreach (var (file, spec) in besides)
             {
-                others.Add(file, await BareCommand.StartAsync(BenchSpec.Write(spec!, folder.Path), machine, 1, cancel));
+                others.Add(file, await BareCommand.StartAsync(BenchSpec.Write(spec, folder.Path), machine, 1, cancel));
             }
 
             var cluster = await BenchCluster.StartAsync(

@@ -95,7 +95,7 @@ internal static class MemoryBench
     public static Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var (folder, resumes) = (arguments.GetValue(Folder)!, arguments.GetValue(Resume));
-        var trial = BenchTrial.Create(BenchSpec.Read(Path.Combine(folder, "sweep.yaml"), terminal)!);
+        var trial = BenchTrial.Create(BenchSpec.Read(Path.Combine(folder, "sweep.yaml"), terminal));
         var (checkpoints, hash) = (new CheckpointFolder(Path.Combine(folder, "checkpoints")), TrialHash.Of(trial.Spec));
         var figures = new JsonObject();
         using var replica = new TrainingReplica(trial.Config, trial.Dataset, ComputeDevice.Cpu);

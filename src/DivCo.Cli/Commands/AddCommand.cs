@@ -45,7 +45,7 @@ internal static class AddCommand
         0
     );
 
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new AddTrialsRequest
         {
@@ -90,10 +90,8 @@ internal static class AddCommand
 
         using var connection = NearestServer.Connect(arguments, cancel);
         await SendFilesAsync(connection, request, terminal, cancel);
-        return SweepCommands.WriteState(
-            await connection.Sweeps.AddTrialsAsync(request, connection.CheckDeadline),
-            terminal
-        );
+        var sweep = await connection.Sweeps.AddTrialsAsync(request, connection.CheckDeadline);
+        terminal.WriteResult(sweep, Display.FormatState(sweep));
     }
 
     /// <summary>Sends the networks and images that the values name, and gives the request their names on the cluster.</summary>

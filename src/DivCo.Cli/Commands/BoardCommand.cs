@@ -3,7 +3,6 @@ using DivCo.Board;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using Grpc.Core;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cli.Commands;
@@ -14,49 +13,22 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class BoardCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
+        var (port, hosts) = (arguments.GetValue(Arguments.Port) ?? 0, arguments.GetValue(Arguments.AllowedHosts));
         if (connection.Folder is { } folder)
         {
             terminal.WriteInfo(
                 $"showing the results in {Display.FormatPath(folder)}, without a server; press Ctrl-C to quit"
             );
-            return await ShowAsync(connection.Calls, folder, arguments, terminal, cancel);
         }
-
-        var hasOwnAddress =
-            arguments.GetValue(Arguments.Port) > 0 || arguments.GetValue(Arguments.AllowedHosts) is not null;
-        if (connection.Address.IsLoopback && !hasOwnAddress)
+        else if (connection.Address.IsLoopback && port == 0 && hosts is null)
         {
-            // Check that the server answers and allows access. If not, this call fails with a clear message.
-            await connection.ListDevices();
-            if (IsOutputAFile(terminal))
-            {
-                terminal.WriteInfo($"{connection.Address}");
-                terminal.Error.WriteLine(
-                    "the login address isn't written to a file, where others could read it; run divco board in a terminal"
-                );
-                return ExitCode.Ok;
-            }
-
-            terminal.WriteInfo(
-                $"{await BoardAddress.CreateAsync(connection.Address, connection.Credentials, "", cancel)}"
-            );
-            return ExitCode.Ok;
+            await WriteAddressAsync(connection, terminal, cancel);
+            return;
         }
 
-        return await ShowAsync(connection.Calls, "", arguments, terminal, cancel);
-    }
-
-    private static async Task<ExitCode> ShowAsync(
-        CallInvoker api,
-        string folder,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
-    {
         if (IsOutputAFile(terminal))
         {
             throw new CommandException(
@@ -65,9 +37,23 @@ internal static class BoardCommand
             );
         }
 
-        var (port, hosts) = (arguments.GetValue(Arguments.Port) ?? 0, arguments.GetValue(Arguments.AllowedHosts));
-        await LocalBoard.RunAsync(api, folder, port, hosts, terminal.WriteInfo, cancel);
-        return ExitCode.Ok;
+        await LocalBoard.RunAsync(connection.Calls, connection.Folder ?? "", port, hosts, terminal.WriteInfo, cancel);
+    }
+
+    private static async Task WriteAddressAsync(ClusterConnection server, Terminal terminal, CancellationToken cancel)
+    {
+        // Check that the server answers and allows access. If not, this call fails with a clear message.
+        await server.ListDevices();
+        if (IsOutputAFile(terminal))
+        {
+            terminal.WriteInfo($"{server.Address}");
+            terminal.Error.WriteLine(
+                "the login address isn't written to a file, where others could read it; run divco board in a terminal"
+            );
+            return;
+        }
+
+        terminal.WriteInfo($"{await BoardAddress.CreateAsync(server.Address, server.Credentials, "", cancel)}");
     }
 
     /// <summary>Returns whether the output goes to a file, which others may read later. Only files can seek, terminals and pipes can't.</summary>

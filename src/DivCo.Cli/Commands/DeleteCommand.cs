@@ -21,10 +21,10 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         0
     );
 
-    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+    public static Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         new DeleteCommand(arguments, terminal, cancel).DeleteAsync();
 
-    private async Task<ExitCode> DeleteAsync()
+    private async Task DeleteAsync()
     {
         var (id, keep) = (arguments.GetValue(Arguments.SweepOrTrial)!, arguments.GetValue(KeepTop));
         var isTrial = TrialId.TryParse(id, out var trial);
@@ -46,20 +46,21 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         if (isTrial || keep > 0)
         {
             var trials = named is not null ? [named] : SelectAllButBest(sweep, keep);
-            return await DeleteTrialsAsync(connection, sweep, trials);
+            await DeleteTrialsAsync(connection, sweep, trials);
+            return;
         }
 
         var what =
             $"{id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
         if (!IsConfirmed(what))
         {
-            return ExitCode.Ok;
+            return;
         }
 
         var kept = connection.Folder is { } results
             ? await DeleteFolderAsync(sweep, results)
             : (await connection.Sweeps.DeleteAsync(new() { Id = id }, connection.Deadline)).KeptFiles;
-        return Report(new { id, deleted = true }, $"{id} was deleted", kept);
+        Report(new { id, deleted = true }, $"{id} was deleted", kept);
     }
 
     /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>
@@ -72,7 +73,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
                 .OrderBy(trial => TrialId.Parse(trial.Id).Index),
         ];
 
-    private async Task<ExitCode> DeleteTrialsAsync(ClusterConnection connection, Sweep sweep, List<Trial> trials)
+    private async Task DeleteTrialsAsync(ClusterConnection connection, Sweep sweep, List<Trial> trials)
     {
         var onlyCheckpoints = arguments.GetValue(KeepTop) > 0;
         var indices = trials.ConvertAll(trial => TrialId.Parse(trial.Id).Index);
@@ -84,7 +85,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         what += unfinished > 0 ? $" ({Display.Count(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
         if (trials.Count > 0 && !IsConfirmed(what))
         {
-            return ExitCode.Ok;
+            return;
         }
 
         // Without a server, no run may start meanwhile. On a full disk, none can, and the lock may fail.
@@ -101,7 +102,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             deleted_trials = indices,
             bytes = deleted.Bytes,
         };
-        return Report(result, $"deleted {what}", deleted.KeptFiles);
+        Report(result, $"deleted {what}", deleted.KeptFiles);
 
         async Task<DeleteTrialsResponse> SendAsync(bool isDryRun)
         {
@@ -127,7 +128,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
     }
 
     /// <param name="kept">The files that stay.</param>
-    private ExitCode Report(object json, string text, IReadOnlyList<string> kept)
+    private void Report(object json, string text, IReadOnlyList<string> kept)
     {
         if (kept.Count > 0)
         {
@@ -136,7 +137,6 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         }
 
         terminal.WriteResult(json, text);
-        return ExitCode.Ok;
     }
 
     private static bool HasRoom(string results) => DiskRoom.Has(results, 16 * DiskRoom.ForServer);

@@ -27,7 +27,7 @@ internal static class DownloadCommand
         HelpName = "folder",
     };
 
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var (id, isPicture) = (arguments.GetValue(Address)!, arguments.GetValue(Picture));
         if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not null))
@@ -60,6 +60,5 @@ internal static class DownloadCommand
             },
             $"{path}: {Display.Count(files, "file")}{remark}{advice}"
         );
-        return ExitCode.Ok;
     }
 }

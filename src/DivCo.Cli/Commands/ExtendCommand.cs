@@ -51,7 +51,7 @@ internal static class ExtendCommand
         SweepLimits.MaxPriority
     );
 
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new ExtendRequest
         {
@@ -63,15 +63,10 @@ internal static class ExtendCommand
             request.Priority = priority;
         }
 
-        var limits = Limits(arguments);
-        request.Limits = limits.Equals(new Limits()) ? null : limits;
+        request.Limits = ReadLimits(arguments);
         if (arguments.GetValue(File) is { } path)
         {
             request.Spec = SpecInput.Read(SweepFile.Read(path), terminal);
-            if (request.Spec is null)
-            {
-                return ExitCode.Usage;
-            }
         }
         else if (request is { MoreTrials: 0, Limits: null, HasPriority: false })
         {
@@ -87,13 +82,12 @@ internal static class ExtendCommand
             request.Spec = await SweepUpload.SendAsync(connection, request.Spec, terminal, cancel);
         }
 
-        return SweepCommands.WriteState(
-            await connection.Sweeps.ExtendAsync(request, connection.CheckDeadline),
-            terminal
-        );
+        var sweep = await connection.Sweeps.ExtendAsync(request, connection.CheckDeadline);
+        terminal.WriteResult(sweep, Display.FormatState(sweep));
     }
 
-    private static Limits Limits(ParseResult arguments)
+    /// <returns>Null if the command line changes no limit.</returns>
+    private static Limits? ReadLimits(ParseResult arguments)
     {
         var limits = new Limits();
         if (arguments.GetValue(Concurrent) is > 0 and var concurrent)
@@ -111,6 +105,6 @@ internal static class ExtendCommand
             limits.MaxTrialHours = trialHours;
         }
 
-        return limits;
+        return limits.Equals(new Limits()) ? null : limits;
     }
 }

@@ -11,7 +11,7 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco history</c>: prints one row for each step that a trial reported.</summary>
 internal static class HistoryCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         using var call = connection.Sweeps.History(
@@ -30,7 +30,5 @@ internal static class HistoryCommand
             var values = names.Select(name => report.Metrics.TryGetValue(name, out var value) ? $",{value:R}" : ",");
             terminal.WriteResult(report, $"{report.Step},{report.At?.ToDateTimeOffset():O}{string.Concat(values)}");
         }
-
-        return ExitCode.Ok;
     }
 }

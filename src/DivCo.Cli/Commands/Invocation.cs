@@ -17,9 +17,11 @@ namespace DivCo.Cli.Commands;
 /// <summary>Runs the commands. Turns every expected exception into an error message and an exit code.</summary>
 internal sealed class Invocation(Terminal terminal)
 {
-    public delegate Task<ExitCode> CommandAction(ParseResult arguments, Terminal terminal, CancellationToken cancel);
-
-    public async Task<int> RunAsync(CommandAction action, ParseResult arguments, CancellationToken cancel)
+    public async Task<int> RunAsync(
+        Func<ParseResult, Terminal, CancellationToken, Task<ExitCode>> action,
+        ParseResult arguments,
+        CancellationToken cancel
+    )
     {
         terminal.Format = arguments.GetValue(Arguments.Output);
         using var span = CommandTrace.Begin(arguments.CommandResult.Path());
@@ -28,7 +30,11 @@ internal sealed class Invocation(Terminal terminal)
         return (int)code;
     }
 
-    private async Task<ExitCode> ExecuteAsync(CommandAction action, ParseResult arguments, CancellationToken cancel)
+    private async Task<ExitCode> ExecuteAsync(
+        Func<ParseResult, Terminal, CancellationToken, Task<ExitCode>> action,
+        ParseResult arguments,
+        CancellationToken cancel
+    )
     {
         // Check the command line again: the parser finds no error in 'divco run --gpus', because it takes '--gpus' for the name of the sweep file.
         if (CommandLineErrors.Find(arguments) is { Count: > 0 } errors)
@@ -90,13 +96,28 @@ internal sealed class Invocation(Terminal terminal)
 
 internal static class CommandExtensions
 {
-    public static Command WithAction(this Command command, Invocation invoke, Invocation.CommandAction action)
+    public static Command WithAction(
+        this Command command,
+        Invocation invoke,
+        Func<ParseResult, Terminal, CancellationToken, Task<ExitCode>> action
+    )
     {
         command.SetAction((arguments, cancel) => invoke.RunAsync(action, arguments, cancel));
         return command;
     }
 
-    /// <summary>Returns the words of a command, such as <c>divco</c>, <c>checkpoints</c> and <c>list</c>.</summary>
+    /// <summary>Sets an action that has succeeded unless it throws.</summary>
+    public static Command WithAction(
+        this Command command,
+        Invocation invoke,
+        Func<ParseResult, Terminal, CancellationToken, Task> action
+    ) => command.WithAction(invoke, async (arguments, terminal, cancel) =>
+        {
+            await action(arguments, terminal, cancel);
+            return ExitCode.Ok;
+        });
+
+    /// <summary>Returns the words of a command, such as <c>divco</c> and <c>list</c>.</summary>
     public static IEnumerable<string> Path(this CommandResult command) =>
         command switch
         {

@@ -117,11 +117,7 @@ internal sealed class JobRun(
 
         // 1. Check the sweep, and divide the devices of all tasks.
         await ListDevicesAsync(stop.Token);
-        if (await _run.CheckAsync() is not { } spec)
-        {
-            return ExitCode.Usage;
-        }
-
+        var spec = await _run.CheckAsync();
         var complete = SweepDefaults.Apply(spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);

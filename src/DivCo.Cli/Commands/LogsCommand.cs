@@ -9,7 +9,7 @@ namespace DivCo.Cli.Commands;
 
 internal static class LogsCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var id = arguments.GetValue(Arguments.Trial)!;
         using var connection = NearestServer.Connect(arguments, cancel);
@@ -22,7 +22,5 @@ internal static class LogsCommand
         {
             terminal.WriteResult(line, Display.Format(line));
         }
-
-        return ExitCode.Ok;
     }
 }

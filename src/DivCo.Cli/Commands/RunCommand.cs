@@ -26,20 +26,19 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
             : new RunCommand(arguments, terminal, cancel).RunHereAsync();
 
-    /// <summary>Checks the sweep, its networks and its images. Returns null after it has printed errors.</summary>
-    public async Task<SweepSpec?> CheckAsync()
+    /// <summary>Checks the sweep, its networks and its images.</summary>
+    /// <exception cref="CommandException">There are errors, which were printed.</exception>
+    public async Task<SweepSpec> CheckAsync()
     {
         var written = SpecInput.Load(arguments);
         var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
-        var given = SpecInput.Read(file, terminal);
-        if (!written.HasUsableDataset)
-        {
-            return null;
-        }
+        SpecInput.WriteFindings(file, terminal);
 
         // Check the images even if the networks have errors, to show all errors at once.
-        var (imageCheckCode, _) = await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true);
-        return imageCheckCode == ExitCode.Ok ? given : null;
+        var hasImages =
+            written.HasUsableDataset
+            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true) is (ExitCode.Ok, _);
+        return hasImages && file.Errors.Count == 0 ? file.Spec : throw new CommandException(ExitCode.Usage);
     }
 
     /// <param name="isFirst">True for the server that gets --port.</param>
@@ -53,11 +52,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private async Task<ExitCode> RunHereAsync()
     {
         // 1. Check the sweep, the images and the devices before starting a server.
-        if (await CheckAsync() is not { } spec)
-        {
-            return ExitCode.Usage;
-        }
-
+        var spec = await CheckAsync();
         var complete = SweepDefaults.Apply(spec);
         var processes = arguments.GetValue(Arguments.Processes);
 

@@ -15,13 +15,9 @@ internal static class SweepCommands
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
-    public static async Task<ExitCode> SubmitAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task SubmitAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        if (SpecInput.Read(arguments, terminal) is not { } spec)
-        {
-            return ExitCode.Usage;
-        }
-
+        var spec = SpecInput.Read(SpecInput.Load(arguments), terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         var id = SpecInput.Id(arguments, spec);
         var request = new SubmitRequest
@@ -33,13 +29,11 @@ internal static class SweepCommands
         try
         {
             var sweep = await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
-            WriteState(sweep, terminal);
+            terminal.WriteResult(sweep, Display.FormatState(sweep));
             if (!terminal.Json && !sweep.IsOnThisMachine())
             {
                 terminal.WriteInfo($"to follow it: {Display.Program} watch {id}; {Display.AdviseDownload(sweep)}");
             }
-
-            return ExitCode.Ok;
         }
         catch (RpcException failure) when (RpcFailure.IsUnreachable(failure) && !cancel.IsCancellationRequested)
         {
@@ -79,14 +73,14 @@ internal static class SweepCommands
         return GetExitCode(last!);
     }
 
-    public static async Task<ExitCode> GetAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task GetAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         var (sweep, trial) = await connection.GetSweepOrTrial(arguments.GetValue(Arguments.SweepOrTrial)!);
         if (terminal.Json)
         {
             terminal.WriteJson((IMessage?)trial ?? sweep);
-            return ExitCode.Ok;
+            return;
         }
 
         if (trial is not null)
@@ -112,11 +106,9 @@ internal static class SweepCommands
         terminal.Out.WriteLine(
             $"time: {TimeTable.Summarize(trial is null ? sweep.Status.TimeSpent : trial.TimeSpent)}"
         );
-
-        return ExitCode.Ok;
     }
 
-    public static async Task<ExitCode> ListAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task ListAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         var sweeps = await connection.ListSweeps();
@@ -128,7 +120,7 @@ internal static class SweepCommands
         if (terminal.Json)
         {
             terminal.WriteJson(new ListSweepsResponse { Sweeps = { sweeps } });
-            return ExitCode.Ok;
+            return;
         }
 
         terminal.WriteTable(
@@ -142,22 +134,21 @@ internal static class SweepCommands
             ("best", sweep => sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : "")),
             ("reason", sweep => sweep.Status.Reason)
         );
-        return ExitCode.Ok;
     }
 
     /// <summary>Stops a sweep or trial. If it has already ended, only prints its state.</summary>
-    public static async Task<ExitCode> StopAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task StopAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var id = arguments.GetValue(Arguments.SweepOrTrial)!;
         using var connection = NearestServer.Connect(arguments, cancel);
         var (sweep, trial) = await connection.GetSweepOrTrial(id);
-        return ListStates(sweep, trial).All(state => state.HasEnded())
-            ? WriteUnchanged(sweep, trial, "stop", terminal)
-            : WriteState(await connection.Stop(id), terminal);
+        var hasEnded = ListStates(sweep, trial).All(state => state.HasEnded());
+        sweep = hasEnded ? sweep : await connection.Stop(id);
+        terminal.WriteResult(sweep, hasEnded ? DescribeUnchanged(sweep, trial, "stop") : Display.FormatState(sweep));
     }
 
     /// <summary>Resumes a stopped or failed sweep or trial. If it has succeeded, only prints its state.</summary>
-    public static async Task<ExitCode> ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new ResumeRequest
         {
@@ -171,35 +162,33 @@ internal static class SweepCommands
         try
         {
             // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
-            return hasSucceeded && trial is null
-                ? WriteUnchanged(sweep, trial, "resume", terminal)
-                : WriteState(await connection.Sweeps.ResumeAsync(request, connection.Deadline), terminal);
+            if (!hasSucceeded || trial is not null)
+            {
+                var resumed = await connection.Sweeps.ResumeAsync(request, connection.Deadline);
+                terminal.WriteResult(resumed, Display.FormatState(resumed));
+                return;
+            }
         }
         catch (RpcException intact) when (hasSucceeded && intact.StatusCode == StatusCode.FailedPrecondition)
         {
-            return WriteUnchanged(sweep, trial, "resume", terminal);
+            // There was nothing to repair.
         }
+
+        terminal.WriteResult(sweep, DescribeUnchanged(sweep, trial, "resume"));
     }
 
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
 
-    public static ExitCode WriteState(Sweep sweep, Terminal terminal)
-    {
-        terminal.WriteResult(sweep, Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason));
-        return ExitCode.Ok;
-    }
-
     /// <summary>Returns the state of a trial, or those of a sweep and all its trials. Some may have failed, even if the sweep has succeeded.</summary>
     private static IEnumerable<State> ListStates(Sweep sweep, Trial? trial) =>
         trial is null ? sweep.Status.Trials.Select(one => one.State).Append(sweep.Status.State) : [trial.State];
 
-    private static ExitCode WriteUnchanged(Sweep sweep, Trial? trial, string verb, Terminal terminal)
+    private static string DescribeUnchanged(Sweep sweep, Trial? trial, string verb)
     {
         var (state, reason) = (trial?.State ?? sweep.Status.State, trial?.Reason ?? sweep.Status.Reason);
         var ended = state == State.Stopped ? "been stopped" : Display.Format(state);
-        terminal.WriteResult(sweep, $"{trial?.Id ?? sweep.Id} has already {ended} ({reason}); nothing to {verb}");
-        return ExitCode.Ok;
+        return $"{trial?.Id ?? sweep.Id} has already {ended} ({reason}); nothing to {verb}";
     }
 }

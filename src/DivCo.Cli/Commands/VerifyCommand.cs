@@ -17,14 +17,7 @@ internal static class VerifyCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         // 1. Check the sweep and the options before starting a process.
-        if (
-            SpecInput.Read(SweepFile.Read(arguments.GetValue(Arguments.File)!).RequireFolders(), terminal)
-            is not { } spec
-        )
-        {
-            return ExitCode.Usage;
-        }
-
+        var spec = SpecInput.Read(SweepFile.Read(arguments.GetValue(Arguments.File)!).RequireFolders(), terminal);
         if (spec.Trial is { HasStartFrom: true } trial)
         {
             terminal.WriteRemark($"the runs start at step 0, not from {trial.StartFrom}");
@@ -40,11 +33,9 @@ internal static class VerifyCommand
             arguments.GetValue(VerifyArguments.Processes)
         );
         var steps = VerifyPlan.Steps(spec, arguments.GetValue(VerifyArguments.Steps));
-        var errors = VerifyPlan.FindErrors(spec, counts, kill, processes, steps);
-        if (errors.Count > 0)
+        if (VerifyPlan.FindErrors(spec, counts, kill, processes, steps) is { Count: > 0 } errors)
         {
-            errors.ToList().ForEach(terminal.WriteError);
-            return ExitCode.Usage;
+            throw new CommandException(ExitCode.Usage, [.. errors]);
         }
 
         var machine = await LocalMachine.ResolveDevicesAsync(

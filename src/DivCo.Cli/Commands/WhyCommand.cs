@@ -13,7 +13,7 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class WhyCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         var id = arguments.GetValue(Arguments.SweepOrTrial)!;
@@ -27,8 +27,6 @@ internal static class WhyCommand
             var sweep = await connection.GetSweep(id, withTrials: true);
             terminal.WriteResult(sweep, Explain(sweep));
         }
-
-        return ExitCode.Ok;
     }
 
     private static IEnumerable<string> Explain(Trial trial)
@@ -54,7 +52,7 @@ internal static class WhyCommand
 
     private static IEnumerable<string> Explain(Sweep sweep) =>
         [
-            Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason),
+            Display.FormatState(sweep),
             .. Explain(sweep.Status.TimeSpent),
             .. sweep.Status.Trials.Where(one => one.Waiting.Length > 0).Select(one => $"  {one.Id}: {one.Waiting}"),
         ];

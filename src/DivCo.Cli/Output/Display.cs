@@ -21,6 +21,8 @@ internal static class Display
     public static string FormatState(string id, State state, string reason) =>
         $"{id} {Format(state)}{(reason.Length > 0 ? $": {reason}" : "")}";
 
+    public static string FormatState(Sweep sweep) => FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason);
+
     public static string Format(Value value) =>
         value.KindCase switch
         {

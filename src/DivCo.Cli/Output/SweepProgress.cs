@@ -62,7 +62,7 @@ internal static class SweepEvents
     {
         if (before?.Status?.State != after.Status.State || before.Status.Reason != after.Status.Reason)
         {
-            yield return Display.FormatState(after.Id, after.Status.State, after.Status.Reason);
+            yield return Display.FormatState(after);
         }
 
         var known = before?.Status?.Trials.ToDictionary(trial => trial.Id) ?? [];

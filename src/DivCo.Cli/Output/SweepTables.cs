@@ -147,7 +147,7 @@ internal static class SweepTables
             terminal.Out.WriteLine($"checkpoints and pictures of the other trials: {Display.Program} get {sweep.Id}");
         }
 
-        terminal.Out.WriteLine(Display.FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason));
+        terminal.Out.WriteLine(Display.FormatState(sweep));
 
         IEnumerable<string> PlacesOf(Trial trial) =>
             FormatPaths(trial, withFiles: isHere && (!onlyBest || trial.Id == sweep.Status.Best));

@@ -10,11 +10,16 @@ namespace DivCo.Cli.Spec;
 /// <summary>The spec of a command: the sweep file, with the overrides of the command line.</summary>
 internal static class SpecInput
 {
-    /// <summary>Returns the spec as written, without defaults. If the file has errors, prints them with line and column and returns null.</summary>
-    public static SweepSpec? Read(ParseResult arguments, Terminal terminal) => Read(Load(arguments), terminal);
+    /// <summary>Prints the findings of a sweep file, and returns its spec as written, without defaults.</summary>
+    /// <exception cref="CommandException">The file has errors.</exception>
+    public static SweepSpec Read(SweepFile file, Terminal terminal)
+    {
+        WriteFindings(file, terminal);
+        return file.Errors.Count == 0 ? file.Spec : throw new CommandException(ExitCode.Usage);
+    }
 
-    /// <summary>Returns the spec of a sweep file. If the file has errors, prints them and returns null.</summary>
-    public static SweepSpec? Read(SweepFile file, Terminal terminal)
+    /// <summary>Prints the warnings and errors of a sweep file, with line and column.</summary>
+    public static void WriteFindings(SweepFile file, Terminal terminal)
     {
         foreach (var warning in file.Warnings)
         {
@@ -25,8 +30,6 @@ internal static class SpecInput
         {
             terminal.RelayError(error.ToString(file.Path, "error"));
         }
-
-        return file.Errors.Count == 0 ? file.Spec : null;
     }
 
     /// <summary>

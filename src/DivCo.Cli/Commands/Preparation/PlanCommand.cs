@@ -22,15 +22,10 @@ internal static class PlanCommand
         0
     );
 
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var file = await NetworkCheck.RunAsync(SpecInput.Load(arguments), devices: null, cancel);
-        if (SpecInput.Read(file, terminal) is null)
-        {
-            return ExitCode.Usage;
-        }
-
-        var spec = SweepDefaults.Apply(file.Spec);
+        var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
@@ -82,7 +77,6 @@ internal static class PlanCommand
                 .. !hasGpus && SpeedAdvice.Instructions is { } instructions ? [instructions] : (string[])[],
             ]
         );
-        return ExitCode.Ok;
     }
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>

@@ -32,7 +32,7 @@ internal static class ValidateCommand
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
-            SpecInput.Read(file, terminal);
+            SpecInput.WriteFindings(file, terminal);
         }
 
         // Check the images even if the networks have errors, to show all errors at once.

@@ -9,7 +9,7 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco token</c>: creates and prints an API token. The servers' token file only gets its hash, so nobody can read the token there.</summary>
 internal static class TokenCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var (name, role, file) = (
             arguments.GetRequiredValue(Arguments.TokenName),
@@ -47,6 +47,5 @@ internal static class TokenCommand
             },
             token
         );
-        return ExitCode.Ok;
     }
 }

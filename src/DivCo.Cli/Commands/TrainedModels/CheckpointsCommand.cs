@@ -10,7 +10,7 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco checkpoints</c>: lists the checkpoints of a trial, with the metric of its sweep.</summary>
 internal static class CheckpointsCommand
 {
-    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var trial = arguments.GetValue(Arguments.Trial)!;
         using var connection = NearestServer.Connect(arguments, cancel);
@@ -18,7 +18,7 @@ internal static class CheckpointsCommand
         if (terminal.Json)
         {
             terminal.WriteJson(new ListCheckpointsResponse { Checkpoints = { checkpoints } });
-            return ExitCode.Ok;
+            return;
         }
 
         var metric = SweepTables.ComparedMetric(await connection.GetSweep(TrialId.Parse(trial).Sweep));
@@ -31,7 +31,6 @@ internal static class CheckpointsCommand
             ("weights sha256", one => one.WeightsSha256),
             ("path", one => Locate(one))
         );
-        return ExitCode.Ok;
 
         string Locate(Checkpoint checkpoint) =>
             Path.Exists(checkpoint.Path)
