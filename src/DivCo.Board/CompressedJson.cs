@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.IO.Compression;
 using System.Text.Json;
 
@@ -28,9 +27,7 @@ internal static class CompressedJson
 
     /// <summary>Rounds a number to five digits, because a chart can't show more. Null for NaN and infinity, which JSON doesn't support.</summary>
     public static double? Round(double? value) =>
-        value is { } number && double.IsFinite(number)
-            ? double.Parse(number.ToString("G5", CultureInfo.InvariantCulture), CultureInfo.InvariantCulture)
-            : null;
+        value is { } number && double.IsFinite(number) ? double.Parse(number.ToString("G5")) : null;
 
     public static Dictionary<string, double> Round(IEnumerable<KeyValuePair<string, double>> metrics) =>
         metrics

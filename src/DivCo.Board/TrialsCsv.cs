@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -52,8 +51,8 @@ public static class TrialsCsv
             null or Value { KindCase: Value.KindOneofCase.None or Value.KindOneofCase.NullValue } => "",
             double number when !double.IsFinite(number) => "",
             Value { HasStringValue: true } word => UploadName.Split(word.StringValue).Name,
-            Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture),
-            _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
+            Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ"),
+            _ => Convert.ToString(value)!,
         };
         return text.AsSpan().ContainsAny(",\"\r\n")
             ? $"\"{text.Replace("\"", "\"\"", StringComparison.Ordinal)}\""

@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
@@ -50,7 +49,7 @@ public static class AccessToken
         var line = $"{name} {role.ToString().ToLowerInvariant()} {Hash(token)}";
         if (until is { } end)
         {
-            line += $" until={end.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}";
+            line += $" until={end.UtcDateTime.ToString(TimeFormat)}";
         }
 
         return team is null ? line : $"{line} team={team}";

@@ -1,19 +1,14 @@
-using System.Globalization;
-
 namespace DivCo.Protocol;
 
 /// <summary>Counts in messages, such as "2 images are missing".</summary>
 public static class CountText
 {
     /// <summary>Returns a count with its noun: 1 image, 2 images.</summary>
-    public static string Format(long count, string noun) =>
-        string.Create(CultureInfo.InvariantCulture, $"{count} {noun}{(count == 1 ? "" : "s")}");
+    public static string Format(long count, string noun) => $"{count} {noun}{(count == 1 ? "" : "s")}";
 
     /// <summary>Returns a size such as 13.8 GB or 250 MB.</summary>
     public static string FormatBytes(long bytes) =>
-        bytes >= 1e9
-            ? string.Create(CultureInfo.InvariantCulture, $"{bytes / 1e9:0.#} GB")
-            : string.Create(CultureInfo.InvariantCulture, $"{Math.Ceiling(bytes / 1e6)} MB");
+        bytes >= 1e9 ? $"{bytes / 1e9:0.#} GB" : $"{Math.Ceiling(bytes / 1e6)} MB";
 
     /// <summary>Lists the first few names, and counts the others: a, b and 3 more.</summary>
     public static string List(IReadOnlyCollection<string> names, int most = 10) =>

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol;
 
 /// <summary>Names of a trial's metrics. They are part of the API.</summary>
@@ -152,7 +150,7 @@ public static class MetricNames
     public static string FormatEnergyDistance(double value)
     {
         var rounded = Math.Round(value, 2, MidpointRounding.AwayFromZero);
-        return (rounded + 0.0).ToString("0.00", CultureInfo.InvariantCulture); // adding 0 turns -0 into 0
+        return (rounded + 0.0).ToString("0.00"); // adding 0 turns -0 into 0
     }
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>

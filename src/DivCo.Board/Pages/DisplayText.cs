@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
@@ -146,7 +145,7 @@ internal static class DisplayText
     /// pages load the new picture.
     /// </summary>
     public static string Picture(string trial, double? value, bool isSmall = true) =>
-        $"sweeps/{trial}/samples/last?{(isSmall ? "small=true&" : "")}of={value?.ToString("R", CultureInfo.InvariantCulture)}";
+        $"sweeps/{trial}/samples/last?{(isSmall ? "small=true&" : "")}of={value?.ToString("R")}";
 
     /// <summary>Returns a sweep's data set, objective and search method. Leaves out the data set or objective if trials can have different ones.</summary>
     public static IEnumerable<string> About(Sweep sweep)

@@ -24,8 +24,7 @@ internal static class AddCommand
     public static readonly Option<int> Seeds = Arguments.Count(
         "--seeds",
         "Number of trials with these values, each with its own seed (default: 1)",
-        SweepLimits.MaxSeeds,
-        0
+        SweepLimits.MaxSeeds
     );
 
     public static readonly Option<string?> From = new Option<string?>("--from")
@@ -41,8 +40,7 @@ internal static class AddCommand
     public static readonly Option<int> Steps = Arguments.Count(
         "--steps",
         "Last step of a trial with --from (default: as in the other trials)",
-        10_000_000,
-        0
+        10_000_000
     );
 
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)

@@ -17,8 +17,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
     public static readonly Option<int> KeepTop = Arguments.Count(
         "--keep-top",
         "Delete only checkpoints: those of all trials that have ended, except this many of the best",
-        SweepLimits.MaxTrials,
-        0
+        SweepLimits.MaxTrials
     );
 
     public static Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
@@ -51,7 +50,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         }
 
         var what =
-            $"{id} ({Display.Format(sweep.Status.State)}, {Display.Count(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
+            $"{id} ({Display.Format(sweep.Status.State)}, {CountText.Format(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
         if (!IsConfirmed(what))
         {
             return;
@@ -79,10 +78,11 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         var indices = trials.ConvertAll(trial => TrialId.Parse(trial.Id).Index);
         var unfinished = trials.Count(trial => trial.State != State.Succeeded);
         var what = onlyCheckpoints
-            ? $"the checkpoints of {Display.Count(trials.Count, "trial")} of {sweep.Id}"
+            ? $"the checkpoints of {CountText.Format(trials.Count, "trial")} of {sweep.Id}"
             : $"{trials[0].Id} with its checkpoints, pictures and history";
         what += $", which frees up to {CountText.FormatBytes((await SendAsync(isDryRun: true)).Bytes)}";
-        what += unfinished > 0 ? $" ({Display.Count(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
+        what +=
+            unfinished > 0 ? $" ({CountText.Format(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
         if (trials.Count > 0 && !IsConfirmed(what))
         {
             return;

@@ -58,7 +58,7 @@ internal static class DownloadCommand
                 path = Path.GetFullPath(path),
                 files,
             },
-            $"{path}: {Display.Count(files, "file")}{remark}{advice}"
+            $"{path}: {CountText.Format(files, "file")}{remark}{advice}"
         );
     }
 }

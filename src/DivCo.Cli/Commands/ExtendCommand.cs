@@ -20,14 +20,12 @@ internal static class ExtendCommand
     public static readonly Option<int> Trials = Arguments.Count(
         "--trials",
         "Number of trials to add",
-        SweepLimits.MaxTrials,
-        0
+        SweepLimits.MaxTrials
     );
     public static readonly Option<int> Concurrent = Arguments.Count(
         "--concurrent",
         "New limit on trials that train at the same time",
-        SweepLimits.MaxConcurrent,
-        0
+        SweepLimits.MaxConcurrent
     );
     public static readonly Option<double?> Hours = Arguments.Number<double>(
         "--hours",

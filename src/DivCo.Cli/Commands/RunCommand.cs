@@ -71,7 +71,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";
         terminal.WriteInfo(
-            $"starting {Display.Count(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
+            $"starting {CountText.Format(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
         return await TrainAsync(spec, SpecInput.Id(arguments, spec), servers, folder);

@@ -62,6 +62,6 @@ internal static class WhyCommand
 
     private static string DescribeReuse(Trial trial) =>
         trial.Reused is { } reused
-            ? $"{Display.Count(reused.Steps, "step")} of {reused.TrialId}, which has the same settings, data and hardware class; to train them again, submit the sweep with --fresh"
+            ? $"{CountText.Format(reused.Steps, "step")} of {reused.TrialId}, which has the same settings, data and hardware class; to train them again, submit the sweep with --fresh"
             : "";
 }

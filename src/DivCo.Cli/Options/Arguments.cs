@@ -92,8 +92,7 @@ internal static class Arguments
     public static readonly Option<int> Workers = Count(
         "--workers",
         "Devices per trial; overrides resources.workers",
-        SweepLimits.MaxWorkers,
-        0
+        SweepLimits.MaxWorkers
     );
     public static readonly Option<DeviceChoice?> Devices = new("--devices")
     {
@@ -215,8 +214,7 @@ internal static class Arguments
     public static readonly Option<int> TokenDays = Count(
         "--days",
         "Days until the token expires (default: never)",
-        3650,
-        0
+        3650
     );
     public static readonly Option<string?> TokenTeam = new Option<string?>("--team")
     {
@@ -238,7 +236,7 @@ internal static class Arguments
         Environment.GetEnvironmentVariable("DIVCO_SERVER") is { Length: > 0 } address ? address : null;
 
     /// <param name="fallback">The default. 0 if the command decides, or if the option is optional.</param>
-    internal static Option<int> Count(string name, string description, int max, int fallback, int min = 1) =>
+    internal static Option<int> Count(string name, string description, int max, int fallback = 0, int min = 1) =>
         new(name)
         {
             Description = description,

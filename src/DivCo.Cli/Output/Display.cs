@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
@@ -11,9 +10,6 @@ internal static class Display
     /// <summary>Formats a line of a log: time, server, level and text.</summary>
     public static string Format(LogLine line) =>
         $"{line.At.ToDateTimeOffset():yyyy-MM-ddTHH:mm:ss.fffZ} {line.Server} {line.Level}: {line.Text}{(line.TraceId.Length > 0 ? $" trace={line.TraceId}" : "")}";
-
-    /// <summary>Formats a number with its noun, such as "1 trial" or "2 trials".</summary>
-    public static string Count(int number, string noun) => CountText.Format(number, noun);
 
     public static string Format(State state) => state.ToString().ToLowerInvariant();
 
@@ -59,10 +55,12 @@ internal static class Display
     }
 
     public static string Format(TimeSpan? time) =>
-        time is not { } left ? "-"
-        : left.TotalHours >= 1
-            ? string.Create(CultureInfo.InvariantCulture, $"{(int)left.TotalHours}:{left.Minutes:00}:{left.Seconds:00}")
-        : string.Create(CultureInfo.InvariantCulture, $"{left.Minutes}:{left.Seconds:00}");
+        time switch
+        {
+            null => "-",
+            { TotalHours: >= 1 } left => $"{(int)left.TotalHours}:{left.Minutes:00}:{left.Seconds:00}",
+            { } left => $"{left.Minutes}:{left.Seconds:00}",
+        };
 
     /// <summary>Name of the program, for commands that the user can copy: <c>divco</c> if its folder is in PATH, otherwise its path.</summary>
     public static string Program =>

@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
@@ -43,18 +42,13 @@ internal sealed record SweepCost(
         List<string> grounds = [cost.Explanation];
         if (ground.Length > 0)
         {
-            grounds.Add(
-                string.Create(CultureInfo.InvariantCulture, $"about {share:P0} of all steps will be trained ({ground})")
-            );
+            grounds.Add($"about {share:P0} of all steps will be trained ({ground})");
         }
 
         if (spec.Limits.HasMaxHours && wall > spec.Limits.MaxHours * 3600)
         {
             grounds.Add(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"limits.max_hours ends the sweep after {spec.Limits.MaxHours} h, when about {spec.Limits.MaxHours * 3600 / wall:P0} is done; without this limit, the sweep would take {Display.Format(Time(wall))}"
-                )
+                $"limits.max_hours ends the sweep after {spec.Limits.MaxHours} h, when about {spec.Limits.MaxHours * 3600 / wall:P0} is done; without this limit, the sweep would take {Display.Format(Time(wall))}"
             );
             wall = spec.Limits.MaxHours * 3600;
         }

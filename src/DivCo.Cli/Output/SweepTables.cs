@@ -59,7 +59,7 @@ internal static class SweepTables
             new Text($"{sweep.Id} {Display.Format(sweep.Status.State)}  {sweep.Status.Reason}"),
             new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
             FittingTable.Create(columns, [.. sweep.Status.Trials.Where(shown.Contains)], width),
-            .. hidden > 0 ? (IRenderable[])[new Text($"and {Display.Count(hidden, "more trial")}")] : [],
+            .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],
             .. reasons,
         ]);
     }
@@ -70,10 +70,7 @@ internal static class SweepTables
         var estimate = SweepEstimate.Create(sweep);
         var left = estimate.Left is { } time ? $"  about {Display.Format(time)} left" : "";
         var started = sweep.Status.Trials.Count(trial => trial.State != State.Queued || trial.Step > 0);
-        return string.Create(
-            System.Globalization.CultureInfo.InvariantCulture,
-            $"{estimate.RenderBar(length)} {estimate.Share:P0}{left}  {started} of {Display.Count(estimate.Trials, "trial")} started"
-        );
+        return $"{estimate.RenderBar(length)} {estimate.Share:P0}{left}  {started} of {CountText.Format(estimate.Trials, "trial")} started";
     }
 
     /// <summary>Returns whether a trial is training normally, so there is no need to show a reason for its state.</summary>
@@ -134,7 +131,7 @@ internal static class SweepTables
         if (!fits)
         {
             var hidden = trials.Count - shown.Count;
-            var more = hidden > 0 ? $"{Display.Count(hidden, "more trial")}, and " : "";
+            var more = hidden > 0 ? $"{CountText.Format(hidden, "more trial")}, and " : "";
             var command = isHere ? $"divco get {sweep.Id} | less" : $"divco download {sweep.Id}";
             terminal.Out.WriteLine($"{more}all checkpoints and pictures: {command}");
         }
@@ -200,7 +197,7 @@ internal static class SweepTables
 
         if (sweep.Status.Tied.Count > 0 && sweep.Status.Trials.Count > 1)
         {
-            yield return $"tie: the {compared} of {Display.Count(sweep.Status.Tied.Count + 1, "trial")} differs only by noise; if you name only the sweep, commands use {sweep.Status.Best}";
+            yield return $"tie: the {compared} of {CountText.Format(sweep.Status.Tied.Count + 1, "trial")} differs only by noise; if you name only the sweep, commands use {sweep.Status.Best}";
         }
 
         var hasWinner = sweep.Status.Best.Length > 0 && sweep.Status.Trials.Count > 1;

@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -158,6 +157,5 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     }
 
     /// <summary>Formats a number with four significant digits.</summary>
-    public static string FormatNumber(double? number) =>
-        number is { } value ? (value + 0.0).ToString("G4", CultureInfo.InvariantCulture) : "-"; // adding 0 turns -0 into 0
+    public static string FormatNumber(double? number) => number is { } value ? (value + 0.0).ToString("G4") : "-"; // adding 0 turns -0 into 0
 }

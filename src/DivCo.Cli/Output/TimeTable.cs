@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Output;
@@ -23,10 +22,7 @@ internal static class TimeTable
         var total = parts.Sum(part => part.Seconds);
         foreach (var (name, seconds, meaning) in parts)
         {
-            yield return string.Create(
-                CultureInfo.InvariantCulture,
-                $"{name, -12}{Format(seconds), 9}  {100 * seconds / total, 3:0}%  {meaning}"
-            );
+            yield return $"{name, -12}{Format(seconds), 9}  {100 * seconds / total, 3:0}%  {meaning}";
         }
 
         yield return $"{"devices", -12}{FormatDeviceHours(time)}";
@@ -54,7 +50,7 @@ internal static class TimeTable
 
     private static string FormatDeviceHours(TimeSpent time)
     {
-        var hours = string.Create(CultureInfo.InvariantCulture, $"{time.DeviceSeconds / 3600:0.00} device-hours");
+        var hours = $"{time.DeviceSeconds / 3600:0.00} device-hours";
         return time.IsPartial ? $"{hours} (incomplete: some device time was not counted)" : hours;
     }
 }

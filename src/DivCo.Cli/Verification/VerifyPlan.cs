@@ -200,5 +200,5 @@ internal sealed record PlannedStage(int Workers, int Processes, int StopAfter, i
             .Select(process => (Workers / Processes) + (process < Workers % Processes ? 1 : 0));
 
     public override string ToString() =>
-        $"{Workers} worker{(Workers == 1 ? "" : "s")} in {Processes} process{(Processes == 1 ? "" : "es")}";
+        $"{CountText.Format(Workers, "worker")} in {Processes} process{(Processes == 1 ? "" : "es")}";
 }

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol.Search;
 
 /// <summary>
@@ -68,7 +66,7 @@ internal sealed class HalvingRule : IStoppingRule
         {
             return new StoppingDecision(
                 TrialAction.Continue,
-                $"values at step {rung} don't predict final ones (Kendall's tau of {controls.Count} control trials: {tau.ToString("0.00", CultureInfo.InvariantCulture)}), so all trials continue"
+                $"values at step {rung} don't predict final ones (Kendall's tau of {controls.Count} control trials: {tau.ToString("0.00")}), so all trials continue"
             );
         }
 

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace DivCo.Protocol.Search;
 
 /// <summary>Stops a trial if its best value so far is worse than the median of the others' best values at the same step.</summary>
@@ -32,8 +30,7 @@ internal sealed class MedianRule : IStoppingRule
         }
 
         var (own, median) = (Best(trial, step), others[others.Count / 2]);
-        var standing =
-            $"rank {others.Count(other => other < own) + 1} of {others.Count + 1} at step {step.ToString(CultureInfo.InvariantCulture)}";
+        var standing = $"rank {others.Count(other => other < own) + 1} of {others.Count + 1} at step {step}";
         return own > median
             ? new StoppingDecision(TrialAction.Stop, $"{standing}, worse than the median")
             : new StoppingDecision(TrialAction.Continue, standing);

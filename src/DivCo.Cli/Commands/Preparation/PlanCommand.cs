@@ -18,8 +18,7 @@ internal static class PlanCommand
     public static readonly Option<int> Devices = Arguments.Count(
         "--devices",
         "Number of devices for the sweep (default: those that 'divco run' would use on this machine)",
-        1_000_000,
-        0
+        1_000_000
     );
 
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
@@ -66,7 +65,7 @@ internal static class PlanCommand
                 recommended = ValidateCommand.AdviceToJson(advice),
             },
             [
-                $"{Display.Count(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {Display.Count(plan.Devices, "device")}",
+                $"{CountText.Format(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {CountText.Format(plan.Devices, "device")}",
                 $"  wall time    {Display.Format(plan.Wall)}",
                 $"  device time  {plan.DeviceTime.TotalHours:0.##} h",
                 $"  memory       {FormatSize(measured.MemoryBytes)} per device",

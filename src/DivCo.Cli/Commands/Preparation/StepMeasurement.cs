@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
@@ -88,10 +87,8 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         );
         var steps = ends.Count / 2;
         var seconds = Stopwatch.GetElapsedTime(ends[^(steps + 1)], ends[^1]).TotalSeconds / steps;
-        var explanation = string.Create(
-            CultureInfo.InvariantCulture,
-            $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included"
-        );
+        var explanation =
+            $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included";
         return new StepMeasurement(
             new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
             slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Process.GetCurrentProcess().PeakWorkingSet64,

@@ -100,7 +100,7 @@ internal static class ValidateCommand
         }
 
         terminal.Out.WriteLine(
-            $"{complete.Name} is valid: {DescribeSearch(complete)}, {Display.Count(complete.Resources.Workers, "worker")} each"
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(complete.Resources.Workers, "worker")} each"
         );
         return ExitCode.Ok;
     }
@@ -128,7 +128,7 @@ internal static class ValidateCommand
     /// </summary>
     private static string DescribeSearch(SweepSpec complete)
     {
-        var trials = Display.Count(TrialCount.Maximum(complete), "trial");
+        var trials = CountText.Format(TrialCount.Maximum(complete), "trial");
         if (complete.Parameters.Count == 0)
         {
             return trials;
@@ -137,7 +137,7 @@ internal static class ValidateCommand
         var search = $"{complete.Method} search over {string.Join(", ", complete.Parameters.Keys.Order())}";
         var isWhole = complete.Confirm is null && TrialCount.CountDifferent(complete) == TrialCount.Maximum(complete);
         return isWhole
-            ? $"{search}, {Display.Count(TrialCount.Maximum(complete), "combination")}, so {trials}"
+            ? $"{search}, {CountText.Format(TrialCount.Maximum(complete), "combination")}, so {trials}"
             : $"{search}, at most {trials}";
     }
 

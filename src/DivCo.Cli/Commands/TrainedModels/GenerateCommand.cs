@@ -48,8 +48,7 @@ internal static class GenerateCommand
     public static readonly Option<int> Count = Arguments.Count(
         "--count",
         "Images per condition (default: 16; with --input, 1)",
-        MaxCount,
-        0
+        MaxCount
     );
     public static readonly Option<string> Latent = Arguments.Either(
         "--latent",
