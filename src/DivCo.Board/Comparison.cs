@@ -1,7 +1,6 @@
-using System.Text.Json;
 using DivCo.Board.Pages;
 using DivCo.Protocol;
-using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Board;
 
@@ -67,35 +66,24 @@ internal static class Comparison
     /// <summary>Returns all settings of a trial by field path, such as <c>optimizer.lr</c>: its own parameters, and those of the whole sweep.</summary>
     private static Dictionary<string, string> Settings(ComparedTrial trial)
     {
-        Dictionary<string, string> settings = [];
-        using var spec = JsonDocument.Parse(
-            new JsonFormatter(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true)).Format(
-                trial.Sweep.Spec.Trial
-            )
-        );
-        Collect("", spec.RootElement);
-        foreach (var (path, value) in trial.Trial.Parameters)
-        {
-            settings[path] = DisplayText.Setting(value);
-        }
-
-        return settings;
-
-        void Collect(string path, JsonElement element)
-        {
-            if (element.ValueKind != JsonValueKind.Object)
-            {
-                var isRounded = element.ValueKind == JsonValueKind.Number;
-                settings[path] = isRounded ? DisplayText.Number(element.GetDouble()) : element.ToString();
-                return;
-            }
-
-            foreach (var field in element.EnumerateObject())
-            {
-                Collect(path == "" ? field.Name : $"{path}.{field.Name}", field.Value);
-            }
-        }
+        var shared = trial.Sweep.Spec.Trial;
+        return ParameterPath
+            .In(shared)
+            .Union(trial.Trial.Parameters.Keys)
+            .ToDictionary(
+                path => path,
+                path => Format(trial.Trial.Parameters.GetValueOrDefault(path) ?? ParameterPath.Get(shared, path))
+            );
     }
+
+    private static string Format(object? setting) =>
+        setting switch
+        {
+            null or Value { ListValue: null } => DisplayText.Setting((Value?)setting),
+            double number => DisplayText.Number(number),
+            bool truth => truth ? "true" : "false",
+            _ => $"{setting}",
+        };
 
     private static IEnumerable<string> Ids(string trials) =>
         trials.Split(',').Where(id => TrialId.TryParse(id, out _)).Distinct().Take(MostTrials);

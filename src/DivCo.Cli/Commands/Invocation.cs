@@ -36,15 +36,14 @@ internal sealed class Invocation(Terminal terminal)
         CancellationToken cancel
     )
     {
-        // Check the command line again: the parser finds no error in 'divco run --gpus', because it takes '--gpus' for the name of the sweep file.
-        if (CommandLineErrors.Find(arguments) is { Count: > 0 } errors)
-        {
-            errors.ToList().ForEach(terminal.WriteError);
-            return ExitCode.Usage;
-        }
-
         try
         {
+            // Check the command line again: the parser finds no error in 'divco run --gpus', because it takes '--gpus' for the name of the sweep file.
+            if (CommandLineErrors.Find(arguments) is { Count: > 0 } errors)
+            {
+                throw new CommandException(ExitCode.Usage, [.. errors]);
+            }
+
             // A server shows the progress in the status of its trials.
             using var reading = arguments.CommandResult.Command is ServerCommand ? null : terminal.ShowReading(cancel);
             return await action(arguments, terminal, cancel);

@@ -25,14 +25,8 @@ internal static class SweepUpload
     {
         // The address says nothing: a forwarded port looks like this machine.
         List<string> own = [];
-        foreach (
-            var path in DatasetFields
-                .PathsIn(spec)
-                .Select(one => one.Path)
-                .Distinct()
-                .Where(Path.IsPathRooted)
-                .Where(DatasetCatalog.Exists)
-        )
+        var paths = DatasetFields.PathsIn(spec).Select(one => one.Path).Distinct();
+        foreach (var path in paths.Where(Path.IsPathRooted).Where(DatasetCatalog.Exists))
         {
             var probe = new FindProbeRequest { Path = path, Version = UploadedImages.VersionOf(path) };
             own.AddRange((await connection.Cluster.FindProbeAsync(probe, connection.Deadline)).Found ? [] : [path]);
@@ -73,11 +67,8 @@ internal static class SweepUpload
             );
         }
 
-        var (list, packs) = await Task.Run(
-                () => UploadedImages.Prepare(requests.Where(one => one.Path == path)),
-                cancel
-            )
-            .WaitAsync(cancel);
+        var preparing = Task.Run(() => UploadedImages.Prepare(requests.Where(one => one.Path == path)), cancel);
+        var (list, packs) = await preparing.WaitAsync(cancel);
         var (name, size) = (Path.GetFileName(Path.TrimEndingDirectorySeparator(path)), (long)list.Length);
         foreach (var (number, (sha256, pack)) in packs.Index())
         {

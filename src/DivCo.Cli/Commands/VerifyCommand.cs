@@ -44,33 +44,51 @@ internal static class VerifyCommand
             cancel
         );
         var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps);
-        using var folder = new VerificationFolder(arguments.GetValue(VerifyArguments.Results));
+        var kept = arguments.GetValue(VerifyArguments.Results);
+        var folder = Path.GetFullPath(kept ?? Directory.CreateTempSubdirectory("divco-verify-").FullName);
+        if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())
+        {
+            // The runs would continue the trials of an earlier check.
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--results {kept}: is not empty; choose an empty or a new folder"
+            );
+        }
 
         // 2. Train one run after the other, because parallel runs would slow each other down.
-        var results = new List<VerifiedRun>();
-        foreach (var run in runs)
+        var (results, program) = (new List<VerifiedRun>(), arguments.GetValue(Arguments.ServerPath));
+        try
         {
-            terminal.WriteInfo($"run {results.Count + 1} of {runs.Count}: {run}");
-            results.Add(
-                await new VerificationRun(
+            foreach (var run in runs)
+            {
+                terminal.WriteInfo($"run {results.Count + 1} of {runs.Count}: {run}");
+                var training = new VerificationRun(
                     run,
                     VerifyPlan.SpecFor(spec, run),
-                    arguments.GetValue(Arguments.ServerPath),
+                    program,
                     machine,
-                    folder.Path,
+                    folder,
                     terminal
-                ).RunAsync(cancel)
-            );
-            terminal.WriteInfo($"  weights_sha256 {results[^1].WeightsSha256}");
+                );
+                results.Add(await training.RunAsync(cancel));
+                terminal.WriteInfo($"  weights_sha256 {results[^1].WeightsSha256}");
+            }
+        }
+        finally
+        {
+            if (kept is null)
+            {
+                Deletion.Delete(new WorkingFolder(folder));
+            }
         }
 
         // 3. Compare the runs. Open the device last, because this process then keeps memory of the GPU.
         var device = await LocalMachine.OpenDeviceAsync(machine, terminal, cancel);
         var differing = RunComparison.FindDifferences(results);
         terminal.WriteReport(device.HardwareClass, results, differing);
-        if (folder.Kept)
+        if (kept is not null)
         {
-            terminal.WriteInfo($"checkpoints and logs in {Display.FormatPath(folder.Path)}");
+            terminal.WriteInfo($"checkpoints and logs in {Display.FormatPath(folder)}");
         }
 
         return differing.Count == 0 ? ExitCode.Ok : ExitCode.Failed;

@@ -143,37 +143,3 @@ internal static class RunComparison
 
     private static (int, string, string) Bits(VerifiedRun run) => (run.Step, run.WeightsSha256, run.StateSha256);
 }
-
-/// <summary>
-/// The folder with the results of <c>divco verify</c>. A temporary folder is deleted at the end.
-/// </summary>
-internal sealed class VerificationFolder : IDisposable
-{
-    /// <exception cref="CommandException">The folder isn't empty. Runs in such a folder would continue the trials of an earlier check.</exception>
-    public VerificationFolder(string? results)
-    {
-        Kept = results is not null;
-        Path = results is null
-            ? Directory.CreateTempSubdirectory("divco-verify-").FullName
-            : System.IO.Path.GetFullPath(results);
-        if (Directory.Exists(Path) && Directory.EnumerateFileSystemEntries(Path).Any())
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--results {results}: is not empty; choose an empty or a new folder"
-            );
-        }
-    }
-
-    public string Path { get; }
-
-    public bool Kept { get; }
-
-    public void Dispose()
-    {
-        if (!Kept)
-        {
-            Deletion.Delete(new WorkingFolder(Path));
-        }
-    }
-}

@@ -8,7 +8,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>The best of the checkpoints that a trial has kept, by the metric of its sweep.</summary>
 internal static class BestCheckpoint
 {
-    /// <summary>Returns the checkpoint that an address means. If that's a trial's last one, mentions a better one.</summary>
+    /// <summary>Returns the checkpoint that an address means. Mentions equally good ones, and a better one than a trial's last.</summary>
     public static async Task<Checkpoint> ChooseAsync(ClusterApi cluster, CheckpointAddress address, Terminal terminal)
     {
         var sweep = await cluster.GetSweep(address.Sweep);
@@ -16,13 +16,25 @@ internal static class BestCheckpoint
         var all = await cluster.ListCheckpoints(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Metric);
         terminal.WriteRemark($"using step {chosen.Step} of {trial}");
-        MentionTies(address, sweep, all, chosen, terminal.WriteRemark);
+        var tiedSteps = all.Where(other => other.Name != chosen.Name && AreTied(chosen, other, sweep.Spec.Metric));
+        MentionTie("trial", address.Trial is null ? sweep.Status.Tied : []);
+        MentionTie("step", address.Step == "best" ? [.. tiedSteps.Select(other => other.Step)] : []);
         if (address.Step is null)
         {
             Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
         }
 
         return chosen;
+
+        void MentionTie(string what, IReadOnlyList<int> others)
+        {
+            if (others.Count > 0)
+            {
+                terminal.WriteRemark(
+                    $"it was a tie: the {sweep.Spec.Metric.Name} of {what} {Violation.Shorten(string.Join(", ", others))} differs only by noise"
+                );
+            }
+        }
     }
 
     /// <summary>Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.</summary>
@@ -39,43 +51,6 @@ internal static class BestCheckpoint
                 $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
                     + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best"
             );
-        }
-    }
-
-    /// <summary>Tells the user if the best trial or the best checkpoint that an address chose is only one of several equally good ones.</summary>
-    public static void MentionTies(
-        CheckpointAddress address,
-        Sweep sweep,
-        IReadOnlyList<Checkpoint> kept,
-        Checkpoint chosen,
-        Action<string> write
-    )
-    {
-        var metric = sweep.Spec.Metric;
-        if (address.Trial is null)
-        {
-            Write("trial", sweep.Status.Tied);
-        }
-
-        if (address.Step == "best")
-        {
-            Write(
-                "step",
-                [
-                    .. kept.Where(other => other.Name != chosen.Name && AreTied(chosen, other, metric))
-                        .Select(other => other.Step),
-                ]
-            );
-        }
-
-        void Write(string what, IReadOnlyList<int> others)
-        {
-            if (others.Count > 0)
-            {
-                write(
-                    $"it was a tie: the {metric.Name} of {what} {Violation.Shorten(string.Join(", ", others))} differs only by noise"
-                );
-            }
         }
     }
 
