@@ -124,6 +124,14 @@ internal sealed class CannedSweeps(CannedCluster cluster) : SweepService.SweepSe
         return Task.FromResult(cluster.Sweep);
     }
 
+    public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
+    {
+        var sweep = cluster.Find(request.Id);
+        sweep.Spec.Limits = new Limits(request.Limits) { MaxTrials = 12 + request.MoreTrials };
+        sweep.Spec.Resources = new Resources { Priority = request.Priority };
+        return Task.FromResult(sweep);
+    }
+
     public override Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
         cluster.Find(request.Id);

@@ -219,6 +219,13 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Extend_prints_the_new_limits()
+    {
+        var call = await CallAsync(["extend", "demo", "--trials", "50", "--hours", "8.5", "--priority", "3"]);
+        Assert.Equal((0, "limits: {max_trials: 62, max_hours: 8.5}; priority: 3"), (call.Code, call.LastLine));
+    }
+
+    [Fact]
     public async Task Add_refuses_a_list_and_names_start_from()
     {
         var call = await CallAsync(["add", "demo", "--from", "3", "model.image_size=[32, 48]"]);

@@ -81,7 +81,15 @@ internal static class ExtendCommand
         }
 
         var sweep = await connection.Sweeps.ExtendAsync(request, connection.CheckDeadline);
-        terminal.WriteResult(sweep, Display.FormatState(sweep));
+        var limits =
+            from field in Limits.Descriptor.Fields.InDeclarationOrder()
+            where field.Accessor.HasValue(sweep.Spec.Limits)
+            select $"{field.Name}: {field.Accessor.GetValue(sweep.Spec.Limits)}";
+        terminal.WriteResult(
+            sweep,
+            Display.FormatState(sweep),
+            $"limits: {{{string.Join(", ", limits)}}}; priority: {sweep.Spec.Resources.Priority}"
+        );
     }
 
     /// <returns>Null if the command line changes no limit.</returns>
