@@ -226,6 +226,21 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_new_sweep_mentions_that_its_source_won_a_tie()
+    {
+        _cluster.Change(sweep =>
+        {
+            sweep.Spec.Metric = new Metric { Name = "diversity" };
+            sweep.Status.Tied.Add(2);
+            return sweep;
+        });
+        File.AppendAllText(Valid, "\n    start_from: demo@best");
+        var call = await CallAsync(["submit", Valid, "--id", "child"]);
+        Assert.Equal(0, call.Code);
+        Assert.Mentions(call.Error, "step 100", "demo/0", "tie", "trial 2");
+    }
+
+    [Fact]
     public async Task Add_refuses_a_list_and_names_start_from()
     {
         var call = await CallAsync(["add", "demo", "--from", "3", "model.image_size=[32, 48]"]);

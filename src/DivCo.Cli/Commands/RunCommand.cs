@@ -84,6 +84,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         IReadOnlyList<Sweep> earlier;
         using (var connection = servers.Connect(cancel))
         {
+            await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
             var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend));
             await exclusive.StartAsync(
                 spec,

@@ -20,6 +20,7 @@ internal static class SweepCommands
         var spec = SpecInput.Read(SpecInput.Load(arguments), terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         var id = SpecInput.Id(arguments, spec);
+        await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
         var request = new SubmitRequest
         {
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),

@@ -2,6 +2,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
@@ -34,6 +35,23 @@ internal static class BestCheckpoint
                     $"it was a tie: the {sweep.Spec.Metric.Name} of {what} {Violation.Shorten(string.Join(", ", others))} differs only by noise"
                 );
             }
+        }
+    }
+
+    /// <summary>Tells the user which checkpoint the <c>start_from</c> of a new sweep means. A sweep that exists keeps its source.</summary>
+    public static async Task MentionStartAsync(ClusterApi cluster, string id, SweepSpec spec, Terminal terminal)
+    {
+        try
+        {
+            var address = CheckpointAddress.Parse(spec.Trial?.StartFrom ?? "");
+            if (address is not null && (await cluster.ListSweeps()).All(sweep => sweep.Id != id))
+            {
+                await ChooseAsync(cluster, address, terminal);
+            }
+        }
+        catch (RpcException)
+        {
+            // The server looks for the checkpoint too, and reports the error with its field.
         }
     }
 
