@@ -50,7 +50,7 @@ internal static class MachineRules
     /// </summary>
     /// <exception cref="ClusterRefusalException">A server on another machine joined first.</exception>
     public static bool MayJoin(Machine here, IReadOnlyList<MembershipRow> members) =>
-        members.FirstOrDefault(row => row.Status != SiloStatus.Dead && IsElsewhere(here, row)) is { } first
+        members.FirstOrDefault(row => row.Entry.Status != SiloStatus.Dead && IsElsewhere(here, row)) is { } first
             ? throw new ClusterRefusalException(DescribeRefusal(first))
             : true;
 
@@ -75,7 +75,10 @@ internal static class MachineRules
                 row.Machine is { } machine
                 && machine.Boot == here.Boot
                 && machine.Network != here.Network
-                && (IPAddress.IsLoopback(row.Address.Endpoint.Address) || IPAddress.IsLoopback(own.Endpoint.Address))
+                && (
+                    IPAddress.IsLoopback(row.Entry.SiloAddress.Endpoint.Address)
+                    || IPAddress.IsLoopback(own.Endpoint.Address)
+                )
                 && isLocked(row)
             ) is
             { } neighbour
@@ -85,7 +88,8 @@ internal static class MachineRules
         }
 
         var elsewhere = now.Where(row => IsElsewhere(here, row)).ToList();
-        if (elsewhere.Find(row => before.All(old => old.Silo != row.Silo || old.AliveAt != row.AliveAt)) is { } active)
+        var known = before.Select(row => (row.Entry.SiloAddress, row.Entry.IAmAliveTime)).ToHashSet();
+        if (elsewhere.Find(row => !known.Contains((row.Entry.SiloAddress, row.Entry.IAmAliveTime))) is { } active)
         {
             return (JoinDecision.Refuse, DescribeRefusal(active));
         }
@@ -94,12 +98,12 @@ internal static class MachineRules
             ? (JoinDecision.Join, "")
             : (
                 JoinDecision.Wait,
-                $"the server {elsewhere[0].Name} on the machine {elsewhere[0].Host} did not shut down cleanly; "
+                $"the server {elsewhere[0].Entry.SiloName} on the machine {elsewhere[0].Entry.HostName} did not shut down cleanly; "
                     + $"waiting up to {_timeout.TotalSeconds:0} s to see whether it is alive"
             );
     }
 
     private static string DescribeRefusal(MembershipRow member) =>
-        $"the server {member.Name} on the machine {member.Host} uses these records and writes to the same results folder; submit the sweep there, stop that server, "
+        $"the server {member.Entry.SiloName} on the machine {member.Entry.HostName} uses these records and writes to the same results folder; submit the sweep there, stop that server, "
         + "or use another results folder (to share records between machines, use --redis)";
 }

@@ -63,7 +63,7 @@ public sealed class FolderMembershipTableTests : IDisposable
             await _table.InsertRow(Entry(silo), (await _table.ReadAll()).Version.Next());
         }
 
-        Assert.Equal(2, (await _table.MarkDead(row => row.Address.Generation != 1, Silo(1))).Count);
+        Assert.Equal(2, (await _table.MarkDead(row => row.Entry.SiloAddress.Generation != 1, Silo(1))).Count);
         await _table.CleanupDefunctSiloEntries(Start.AddHours(1));
         Assert.Equal(3, (await _table.ReadAll()).Members.Count);
         await _table.CleanupDefunctSiloEntries(TimeProvider.System.GetUtcNow().AddHours(1));

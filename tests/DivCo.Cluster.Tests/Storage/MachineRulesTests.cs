@@ -16,7 +16,7 @@ public sealed class MachineRulesTests
         Assert.Equal(JoinDecision.Wait, verdict);
         Assert.Contains("gpu1", reason, StringComparison.Ordinal);
 
-        (verdict, reason) = Decide([member], [member with { AliveAt = _start.AddSeconds(10) }], seconds: 5);
+        (verdict, reason) = Decide([member], [Member(member.Machine, aliveSeconds: 10)], seconds: 5);
         Assert.Equal(JoinDecision.Refuse, verdict);
         Assert.Mentions(reason, "north", "gpu1");
     }
@@ -34,7 +34,7 @@ public sealed class MachineRulesTests
         var member = Member(_here with { Host = "container", Network = "net 2" });
         Assert.Equal(JoinDecision.Refuse, Decide([member], [member], isLocked: true).Verdict);
         Assert.Equal(JoinDecision.Join, Decide([member], [member], isLocked: false).Verdict);
-        var reachable = member with { Silo = Silo("10.0.0.1").ToParsableString() };
+        var reachable = Member(member.Machine, address: "10.0.0.1");
         Assert.Equal(JoinDecision.Join, Decide([reachable], [reachable], isLocked: true, own: "10.0.0.2").Verdict);
     }
 
@@ -50,7 +50,8 @@ public sealed class MachineRulesTests
     {
         var first = Member(_here with { Host = "gpu1", Boot = "boot 1" });
         Assert.Throws<ClusterRefusalException>(() => MachineRules.MayJoin(_here, [first]));
-        Assert.True(MachineRules.MayJoin(_here, [first with { Status = SiloStatus.Dead }, Member(_here)]));
+        first.Entry.Status = SiloStatus.Dead;
+        Assert.True(MachineRules.MayJoin(_here, [first, Member(_here)]));
     }
 
     private static (JoinDecision Verdict, string Reason) Decide(
@@ -61,22 +62,18 @@ public sealed class MachineRulesTests
         string own = "127.0.0.1"
     ) => MachineRules.Decide(_here, Silo(own), before, now, _ => isLocked, TimeSpan.FromSeconds(seconds));
 
-    private static MembershipRow Member(Machine? machine) =>
+    private static MembershipRow Member(Machine? machine, string address = "127.0.0.1", int aliveSeconds = 0) =>
         new(
-            Silo("127.0.0.1").ToParsableString(),
-            "north",
-            SiloStatus.Active,
-            machine?.Host ?? "gpu2",
-            null,
-            7404,
-            _start,
-            _start,
-            [],
-            1
-        )
-        {
-            Machine = machine,
-        };
+            new MembershipEntry
+            {
+                SiloAddress = Silo(address),
+                SiloName = "north",
+                Status = SiloStatus.Active,
+                HostName = machine?.Host ?? "gpu2",
+                IAmAliveTime = _start.AddSeconds(aliveSeconds),
+            },
+            machine
+        );
 
     private static SiloAddress Silo(string address) =>
         SiloAddress.New(new IPEndPoint(IPAddress.Parse(address), 7403), 1);

@@ -24,14 +24,14 @@ internal sealed class FolderMembershipTable(
 
     public Task<MembershipTableData> ReadAll() => Read(_ => true);
 
-    public Task<MembershipTableData> ReadRow(SiloAddress key) => Read(row => row.Silo == key.ToParsableString());
+    public Task<MembershipTableData> ReadRow(SiloAddress key) => Read(row => row.Entry.SiloAddress.Equals(key));
 
     public Task<bool> InsertRow(MembershipEntry entry, TableVersion tableVersion) =>
         _document.TryChange(document =>
-            MachineRules.MayJoin(Here, document.Members)
+            MachineRules.MayJoin(Here, document.Rows)
             && document.TableVersion.VersionEtag == tableVersion.VersionEtag
             && document.Find(entry.SiloAddress) is null
-            && Put(document, MembershipRow.Of(entry) with { Machine = Here }, tableVersion)
+            && Put(document, new MembershipRow(entry, Here), tableVersion)
         );
 
     public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion) =>
@@ -39,7 +39,7 @@ internal sealed class FolderMembershipTable(
             document.TableVersion.VersionEtag == tableVersion.VersionEtag
             && document.Find(entry.SiloAddress) is { } row
             && row.ETag == etag
-            && Put(document, MembershipRow.Of(entry) with { Machine = row.Machine }, tableVersion)
+            && Put(document, row with { Entry = entry }, tableVersion)
         );
 
     public Task UpdateIAmAlive(MembershipEntry entry) =>
@@ -47,22 +47,15 @@ internal sealed class FolderMembershipTable(
         {
             // A heartbeat keeps the table's version and the row's ETag. The heartbeat therefore never conflicts with a real change that another silo
             // makes.
-            var index = document.Members.FindIndex(row => row.Silo == entry.SiloAddress.ToParsableString());
-            if (index < 0)
-            {
-                return false;
-            }
-
-            document.Members[index] = document.Members[index] with { AliveAt = entry.IAmAliveTime };
-            return true;
+            var row = document.Find(entry.SiloAddress);
+            row?.Entry.IAmAliveTime = entry.IAmAliveTime;
+            return row is not null;
         });
 
     public Task CleanupDefunctSiloEntries(DateTimeOffset beforeDate) =>
         _document.TryChange(document =>
-            document.Members.RemoveAll(row =>
-                row.Status != SiloStatus.Active
-                && row.Suspicions.Select(vote => vote.At).Append(row.AliveAt).Append(row.StartedAt).Max()
-                    < beforeDate.UtcDateTime
+            document.Rows.RemoveAll(row =>
+                row.Entry.Status != SiloStatus.Active && GetLastChange(row.Entry) < beforeDate.UtcDateTime
             ) > 0
         );
 
@@ -70,7 +63,7 @@ internal sealed class FolderMembershipTable(
         clusterId == cluster.Value.ClusterId
             ? _document.TryChange(document =>
             {
-                document.Members.Clear();
+                document.Rows.Clear();
                 document.Version++;
                 return true;
             })
@@ -78,7 +71,7 @@ internal sealed class FolderMembershipTable(
 
     /// <summary>Returns the members that aren't marked dead.</summary>
     public async Task<IReadOnlyList<MembershipRow>> ReadLiveMembers() =>
-        [.. (await _document.Read()).Members.Where(row => row.Status != SiloStatus.Dead)];
+        [.. (await _document.Read()).Rows.Where(row => row.Entry.Status != SiloStatus.Dead)];
 
     /// <summary>
     /// Marks members as dead if <paramref name="isDead"/> returns true for them, all in one change. Returns the members that it marked.
@@ -88,16 +81,22 @@ internal sealed class FolderMembershipTable(
         List<MembershipRow> dead = [];
         await _document.TryChange(document =>
         {
-            dead = document.Members.Where(row => row.Status != SiloStatus.Dead && isDead(row)).ToList();
+            dead = document.Rows.Where(row => row.Entry.Status != SiloStatus.Dead && isDead(row)).ToList();
             var version = document.Version + 1;
-            var vote = new Suspicion(by.ToParsableString(), time.GetUtcNow().UtcDateTime);
-            dead.ForEach(row =>
-                document.Put(row with { Status = SiloStatus.Dead, Suspicions = [.. row.Suspicions, vote] }, version)
-            );
+            foreach (var row in dead)
+            {
+                row.Entry.Status = SiloStatus.Dead;
+                row.Entry.AddSuspector(by, time.GetUtcNow().UtcDateTime);
+                document.Put(row, version);
+            }
+
             return dead.Count > 0;
         });
         return dead;
     }
+
+    private static DateTime GetLastChange(MembershipEntry entry) =>
+        (entry.SuspectTimes ?? []).Select(vote => vote.Item2).Append(entry.IAmAliveTime).Append(entry.StartTime).Max();
 
     private static bool Put(MembershipDocument document, MembershipRow row, TableVersion version)
     {
@@ -109,7 +108,7 @@ internal sealed class FolderMembershipTable(
     {
         var document = await _document.Read();
         return new MembershipTableData(
-            [.. document.Members.Where(wanted).Select(row => row.ToTuple())],
+            [.. document.Rows.Where(wanted).Select(row => Tuple.Create(row.Entry, row.ETag))],
             document.TableVersion
         );
     }

@@ -27,7 +27,7 @@ internal sealed class MachineCheck(
                 local.SiloAddress,
                 first,
                 await table.ReadLiveMembers(),
-                row => locks?.MayBeAlive(row.Name, row.Address) == true,
+                row => locks?.MayBeAlive(row.Entry.SiloName, row.Entry.SiloAddress) == true,
                 time.GetElapsedTime(start)
             );
             switch (verdict)
@@ -49,5 +49,5 @@ internal sealed class MachineCheck(
 
     /// <summary>In a job, a member with this server's name is its predecessor, because each task runs one server at a time.</summary>
     private bool IsGone(MembershipRow row) =>
-        MachineRules.IsElsewhere(table.Here, row) || (locks is null && row.Name == local.Name);
+        MachineRules.IsElsewhere(table.Here, row) || (locks is null && row.Entry.SiloName == local.Name);
 }

@@ -43,11 +43,7 @@ internal sealed class MemberLiveness(
         }
 
         // Somebody may have removed all lock files, so a free lock doesn't prove that the name is free. Look for the name in the table too.
-        if (
-            (await table.ReadAll()).Members.Any(member =>
-                member.Item1.Status != SiloStatus.Dead && member.Item1.SiloName == local.Name
-            )
-        )
+        if ((await table.ReadLiveMembers()).Any(row => row.Entry.SiloName == local.Name))
         {
             throw MemberLocks.NameIsTaken(local.Name);
         }
@@ -55,10 +51,14 @@ internal sealed class MemberLiveness(
 
     private async Task MarkDeadMembers()
     {
-        foreach (var row in await table.MarkDead(row => !locks.MayBeAlive(row.Name, row.Address), local.SiloAddress))
+        var dead = await table.MarkDead(
+            row => !locks.MayBeAlive(row.Entry.SiloName, row.Entry.SiloAddress),
+            local.SiloAddress
+        );
+        foreach (var silo in dead.Select(row => row.Entry))
         {
-            log.LogWarning("Silo {Name} ({Silo}) is dead: no process holds its lock.", row.Name, row.Silo);
-            locks.Delete(row.Name, row.Address);
+            log.LogWarning("Silo {Name} ({Silo}) is dead: no process holds its lock.", silo.SiloName, silo.SiloAddress);
+            locks.Delete(silo.SiloName, silo.SiloAddress);
         }
     }
 

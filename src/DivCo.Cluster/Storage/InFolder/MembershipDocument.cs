@@ -9,79 +9,28 @@ internal sealed class MembershipDocument
 {
     public int Version { get; set; }
 
-    public List<MembershipRow> Members { get; set; } = [];
+    public List<MembershipRow> Rows { get; set; } = [];
 
     [JsonIgnore]
     public TableVersion TableVersion => new(Version, Version.ToString(CultureInfo.InvariantCulture));
 
-    public MembershipRow? Find(SiloAddress silo) => Members.Find(row => row.Silo == silo.ToParsableString());
+    public MembershipRow? Find(SiloAddress silo) => Rows.Find(row => row.Entry.SiloAddress.Equals(silo));
 
     /// <summary>Adds a silo's row, or replaces its old row. The table then has the version <paramref name="version"/>.</summary>
     public void Put(MembershipRow row, int version)
     {
-        Members.RemoveAll(old => old.Silo == row.Silo);
-        Members.Add(row with { ChangedIn = version });
+        Rows.RemoveAll(old => old.Entry.SiloAddress.Equals(row.Entry.SiloAddress));
+        Rows.Add(row with { ChangedIn = version });
         Version = version;
     }
 }
 
-internal sealed record Suspicion(string By, DateTime At);
-
-internal sealed record MembershipRow(
-    string Silo,
-    string Name,
-    SiloStatus Status,
-    string Host,
-    string? Role,
-    int GatewayPort,
-    DateTime StartedAt,
-    DateTime AliveAt,
-    List<Suspicion> Suspicions,
-    int ChangedIn
-)
+/// <param name="Machine">The machine that the silo runs on. Null if it's unknown.</param>
+/// <param name="ChangedIn">The version of the table in which the row last changed.</param>
+internal sealed record MembershipRow(MembershipEntry Entry, Machine? Machine, int ChangedIn = 0)
 {
-    /// <summary>The machine that the silo runs on.  Null if it's unknown.</summary>
-    public Machine? Machine { get; init; }
-
-    [JsonIgnore]
-    public SiloAddress Address => SiloAddress.FromParsableString(Silo);
-
     [JsonIgnore]
     public string ETag => ChangedIn.ToString(CultureInfo.InvariantCulture);
-
-    public static MembershipRow Of(MembershipEntry entry) =>
-        new(
-            entry.SiloAddress.ToParsableString(),
-            entry.SiloName,
-            entry.Status,
-            entry.HostName,
-            entry.RoleName,
-            entry.ProxyPort,
-            entry.StartTime,
-            entry.IAmAliveTime,
-            [.. (entry.SuspectTimes ?? []).Select(vote => new Suspicion(vote.Item1.ToParsableString(), vote.Item2))],
-            0
-        );
-
-    public Tuple<MembershipEntry, string> ToTuple() =>
-        Tuple.Create(
-            new MembershipEntry
-            {
-                SiloAddress = Address,
-                SiloName = Name,
-                Status = Status,
-                HostName = Host,
-                RoleName = Role,
-                ProxyPort = GatewayPort,
-                StartTime = StartedAt,
-                IAmAliveTime = AliveAt,
-                SuspectTimes =
-                [
-                    .. Suspicions.Select(vote => Tuple.Create(SiloAddress.FromParsableString(vote.By), vote.At)),
-                ],
-            },
-            ETag
-        );
 }
 
 /// <summary>
