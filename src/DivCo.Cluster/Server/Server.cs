@@ -296,7 +296,7 @@ internal static class Server
             );
             _ = options.Redis is { } redis
                 ? silo.AddRedisStorage(redis)
-                : silo.AddFolderStorage(folder => folder.Path = options.Data, options.Job);
+                : silo.AddFolderStorage(options.Data, options.Job);
             if (options.Leader is { } leader)
             {
                 silo.Services.AddSingleton<IRecordStore>(services =>
@@ -366,7 +366,7 @@ internal static class Server
             client.AddClustering(options.Cluster);
             _ = options.Redis is { } redis
                 ? client.UseRedisMembership(redis)
-                : client.UseFolderClustering(folder => folder.Path = options.Data);
+                : client.UseFolderClustering(options.Data);
             _ = certificates is null ? client.UseKey(key) : client.UseTls(certificates);
         });
         builder.Services.AddHealth().AddCheck<GatewayHealth>("cluster", tags: [ServerEndpoints.Ready]);

@@ -12,7 +12,7 @@ internal static class CountingProcess
     /// <summary>Runs the process. Arguments: data folder, number of threads, increments per thread.</summary>
     public static int Run(string[] arguments)
     {
-        var store = new FolderStore(new FolderOptions { Path = arguments[0] });
+        var store = new FolderStore(arguments[0]);
         var increments = int.Parse(arguments[2], CultureInfo.InvariantCulture);
         var threads = Enumerable
             .Range(0, int.Parse(arguments[1], CultureInfo.InvariantCulture))

@@ -17,7 +17,7 @@ internal sealed record StorageLocation(string Word)
         }
         else
         {
-            silo.AddFolderStorage(folder => folder.Path = Word);
+            silo.AddFolderStorage(Word);
         }
     }
 
@@ -29,7 +29,7 @@ internal sealed record StorageLocation(string Word)
         }
         else
         {
-            client.UseFolderClustering(folder => folder.Path = Word);
+            client.UseFolderClustering(Word);
         }
     }
 

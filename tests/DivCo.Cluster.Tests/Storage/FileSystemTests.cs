@@ -16,7 +16,7 @@ public sealed class FileSystemTests : IDisposable
     [Fact]
     public void Records_need_no_hard_links() => RefusedCalls.Run(RefusedCalls.Link, NotPermitted, () =>
         {
-            var (store, key) = (new FolderStore(new FolderOptions { Path = _folder.Path }), new RecordKey("a", "b"));
+            var (store, key) = (new FolderStore(_folder.Path), new RecordKey("a", "b"));
             Assert.True(store.TryWrite(key, 0, [1]));
             Assert.True(store.TryWrite(key, 1, [2]));
             Assert.False(store.TryWrite(key, 1, [3]));

@@ -18,7 +18,7 @@ public sealed class FolderGrainStorageTests : IDisposable
 
     public FolderGrainStorageTests() =>
         _storage = new FolderGrainStorage(
-            new FolderStore(new FolderOptions { Path = _folder.Path }),
+            new FolderStore(_folder.Path),
             _services.GetRequiredService<IActivatorProvider>()
         );
 
@@ -51,7 +51,7 @@ public sealed class FolderGrainStorageTests : IDisposable
     [Fact]
     public async Task A_state_of_a_later_release_is_read_as_far_as_it_is_known()
     {
-        var store = new FolderStore(new FolderOptions { Path = _folder.Path });
+        var store = new FolderStore(_folder.Path);
         Assert.True(
             store.TryWrite(
                 new RecordKey("state", $"sweep/{Grain}"),
@@ -99,7 +99,7 @@ public sealed class FolderGrainStorageTests : IDisposable
     [Fact]
     public async Task A_state_that_is_not_JSON_of_its_type_is_refused_by_name()
     {
-        var store = new FolderStore(new FolderOptions { Path = _folder.Path });
+        var store = new FolderStore(_folder.Path);
         Assert.True(store.TryWrite(new RecordKey("state", $"sweep/{Grain}"), 0, "[1]"u8.ToArray()));
         var refusal = await Assert.ThrowsAsync<FolderStoreException>(Read);
         Assert.Mentions(refusal.Message, "state/sweep/", $"{Grain}");

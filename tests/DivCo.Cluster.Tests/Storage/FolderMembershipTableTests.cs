@@ -13,7 +13,7 @@ public sealed class FolderMembershipTableTests : IDisposable
 
     public FolderMembershipTableTests() =>
         _table = new FolderMembershipTable(
-            new FolderStore(new FolderOptions { Path = _folder.Path }),
+            new FolderStore(_folder.Path),
             Microsoft.Extensions.Options.Options.Create(new ClusterOptions { ClusterId = "test" }),
             TimeProvider.System
         );

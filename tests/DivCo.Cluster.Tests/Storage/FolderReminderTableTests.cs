@@ -12,8 +12,7 @@ public sealed class FolderReminderTableTests : IDisposable
     private readonly TemporaryFolder _folder = new();
     private readonly FolderReminderTable _table;
 
-    public FolderReminderTableTests() =>
-        _table = new FolderReminderTable(new FolderStore(new FolderOptions { Path = _folder.Path }));
+    public FolderReminderTableTests() => _table = new FolderReminderTable(new FolderStore(_folder.Path));
 
     public void Dispose() => _folder.Dispose();
 

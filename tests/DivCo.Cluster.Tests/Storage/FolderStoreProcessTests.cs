@@ -10,7 +10,7 @@ public sealed class FolderStoreProcessTests : IDisposable
     private readonly TemporaryFolder _folder = new();
     private readonly FolderStore _store;
 
-    public FolderStoreProcessTests() => _store = new FolderStore(new FolderOptions { Path = _folder.Path });
+    public FolderStoreProcessTests() => _store = new FolderStore(_folder.Path);
 
     public void Dispose() => _folder.Dispose();
 

@@ -77,7 +77,7 @@ public sealed class FolderStoreTests : IDisposable
     {
         var path = Path.Combine(_folder.Path, "small");
         using var disk = SmallDisk.Mount(path, names: 12);
-        var store = new FolderStore(new FolderOptions { Path = path });
+        var store = new FolderStore(path);
         Assert.True(store.TryWrite(Key, 0, Bytes("a")));
         List<string> fillers = [];
         for (var isFull = false; !isFull; )
@@ -129,7 +129,7 @@ public sealed class FolderStoreTests : IDisposable
     [Fact]
     public void Values_above_the_limit_are_refused()
     {
-        var store = new FolderStore(new FolderOptions { Path = _folder.Path, MaxRecordBytes = 100 });
+        var store = new FolderStore(_folder.Path, maxRecordBytes: 100);
         Assert.True(store.TryWrite(Key, 0, new byte[100]));
         var refusal = Assert.Throws<FolderStoreException>(() => store.TryWrite(Key, 1, new byte[101]));
         Assert.Contains("test/key", refusal.Message, StringComparison.Ordinal);
@@ -145,19 +145,19 @@ public sealed class FolderStoreTests : IDisposable
         File.WriteAllText(file, "");
         Assert.Contains(
             file,
-            Assert.Throws<FolderStoreException>(() => new FolderStore(new FolderOptions { Path = file })).Message,
+            Assert.Throws<FolderStoreException>(() => new FolderStore(file)).Message,
             StringComparison.Ordinal
         );
         Assert.Contains(
             "--data",
-            Assert.Throws<FolderStoreException>(() => new FolderStore(new FolderOptions())).Message,
+            Assert.Throws<FolderStoreException>(() => new FolderStore("")).Message,
             StringComparison.Ordinal
         );
     }
 
     private string RecordFolder => Path.Combine(_folder.Path, "test", "key");
 
-    private FolderStore Open() => new(new FolderOptions { Path = _folder.Path });
+    private FolderStore Open() => new(_folder.Path);
 
     private void Write(params string[] values)
     {

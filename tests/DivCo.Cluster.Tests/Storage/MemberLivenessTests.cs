@@ -17,15 +17,11 @@ public sealed class MemberLivenessTests
     {
         var cancellation = TestContext.Current.CancellationToken;
         using var folder = new TemporaryFolder();
-        var options = new FolderOptions { Path = folder.Path };
+        var store = new FolderStore(folder.Path);
         var membership = new FakeMembership(new ClusterMember(Address(2), SiloStatus.Active, "killed"));
         using var liveness = new MemberLiveness(
-            new MemberLocks(Create(options), new FakeTimeProvider()),
-            new FolderMembershipTable(
-                new FolderStore(options),
-                Create(new ClusterOptions { ClusterId = "test" }),
-                TimeProvider.System
-            ),
+            new MemberLocks(store, new FakeTimeProvider()),
+            new FolderMembershipTable(store, Create(new ClusterOptions { ClusterId = "test" }), TimeProvider.System),
             new FakeSilo("survivor", Address(1)),
             membership,
             TimeProvider.System,

@@ -11,11 +11,7 @@ public sealed class MemberLocksTests : IDisposable
     private readonly FakeTimeProvider _time = new();
     private readonly MemberLocks _locks;
 
-    public MemberLocksTests() =>
-        _locks = new MemberLocks(
-            Microsoft.Extensions.Options.Options.Create(new FolderOptions { Path = _folder.Path }),
-            _time
-        );
+    public MemberLocksTests() => _locks = new MemberLocks(new FolderStore(_folder.Path), _time);
 
     public void Dispose() => _folder.Dispose();
 

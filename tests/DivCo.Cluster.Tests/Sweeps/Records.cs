@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Tests.Sweeps;
 /// <summary>Records of the sweep "s", usable without a silo.</summary>
 internal static class Records
 {
-    public static FolderJournal Journal(string folder) => new(new FolderStore(new FolderOptions { Path = folder }));
+    public static FolderJournal Journal(string folder) => new(new FolderStore(folder));
 
     /// <param name="folder">The sweep's folder.</param>
     public static async Task<SweepRecord> Open(IJournal journal, string folder, LiveTrials? live = null)

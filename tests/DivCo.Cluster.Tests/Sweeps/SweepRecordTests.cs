@@ -14,7 +14,7 @@ public sealed class SweepRecordTests : IDisposable
     private readonly TemporaryFolder _folder = new();
     private readonly FolderStore _store;
 
-    public SweepRecordTests() => _store = new FolderStore(new FolderOptions { Path = _folder.Path });
+    public SweepRecordTests() => _store = new FolderStore(_folder.Path);
 
     [Fact]
     public async Task A_reopened_record_contains_every_decision() => await Lives(new FolderJournal(_store));

@@ -13,13 +13,9 @@ namespace DivCo.Cluster.Storage;
 internal static class FolderHosting
 {
     /// <param name="job">The job that the silo belongs to. Null for none. The silos of a job use no file locks.</param>
-    public static ISiloBuilder AddFolderStorage(
-        this ISiloBuilder silo,
-        Action<FolderOptions> configure,
-        string? job = null
-    )
+    public static ISiloBuilder AddFolderStorage(this ISiloBuilder silo, string folder, string? job = null)
     {
-        AddFolderMembership(silo.Services, configure);
+        AddFolderMembership(silo.Services, folder);
         silo.AddReminders();
         silo.Services.AddSingleton<IMembershipTable>(services => services.GetRequiredService<FolderMembershipTable>())
             .AddSingleton<IReminderTable, FolderReminderTable>()
@@ -41,19 +37,18 @@ internal static class FolderHosting
     }
 
     /// <summary>Lets a process that isn't a silo find the cluster through the membership table in the data folder.</summary>
-    public static IClientBuilder UseFolderClustering(this IClientBuilder client, Action<FolderOptions> configure)
+    public static IClientBuilder UseFolderClustering(this IClientBuilder client, string folder)
     {
-        AddFolderMembership(client.Services, configure);
+        AddFolderMembership(client.Services, folder);
         client.Services.AddSingleton<IGatewayListProvider, FolderGatewayListProvider>();
         return client;
     }
 
-    private static void AddFolderMembership(IServiceCollection services, Action<FolderOptions> configure)
+    private static void AddFolderMembership(IServiceCollection services, string folder)
     {
         services.TryAddSingleton(TimeProvider.System);
         services
-            .Configure(configure)
-            .AddSingleton(provider => new FolderStore(provider.GetRequiredService<IOptions<FolderOptions>>().Value))
+            .AddSingleton(_ => new FolderStore(folder))
             .AddSingleton<IRecordStore>(provider => provider.GetRequiredService<FolderStore>())
             .AddSingleton<FolderMembershipTable>();
     }

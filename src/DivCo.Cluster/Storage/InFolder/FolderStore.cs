@@ -22,32 +22,35 @@ internal sealed class FolderStore : IRecordStore
     private const string VersionPrefix = "record.";
     private const string TemporarySuffix = ".temp";
 
-    private readonly string _root;
     private readonly int _maxRecordBytes;
 
-    public FolderStore(FolderOptions options)
+    /// <param name="path">The data folder, on a local file system.</param>
+    /// <param name="maxRecordBytes">Maximum size of a record's value. The default is also the limit of Redis.</param>
+    public FolderStore(string path, int maxRecordBytes = 512 << 20)
     {
-        if (string.IsNullOrWhiteSpace(options.Path))
+        if (string.IsNullOrWhiteSpace(path))
         {
             throw new FolderStoreException("The path of the data folder is empty. Set it with --data.");
         }
 
-        _root = Path.GetFullPath(options.Path);
-        _maxRecordBytes = options.MaxRecordBytes;
+        Root = Path.GetFullPath(path);
+        _maxRecordBytes = maxRecordBytes;
         try
         {
-            Directory.CreateDirectory(_root, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+            Directory.CreateDirectory(Root, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         }
         catch (Exception reason) when (reason is IOException or UnauthorizedAccessException)
         {
-            throw new FolderStoreException($"Cannot create the data folder '{_root}': {reason.Message}", reason);
+            throw new FolderStoreException($"Cannot create the data folder '{Root}': {reason.Message}", reason);
         }
     }
+
+    public string Root { get; }
 
     /// <summary>Reads the newest version of a record.</summary>
     public FolderRecord Read(RecordKey key)
     {
-        var folder = Path.Combine(_root, key.RelativePath);
+        var folder = Path.Combine(Root, key.RelativePath);
         for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
             var version = NewestVersion(folder);
@@ -119,18 +122,16 @@ internal sealed class FolderStore : IRecordStore
 
     /// <summary>Returns the numbers of a record's versions above <paramref name="after"/>, in ascending order.</summary>
     public IReadOnlyList<long> VersionsAfter(RecordKey key, long after) =>
-        [.. Versions(Path.Combine(_root, key.RelativePath)).Where(version => version > after).Order()];
+        [.. Versions(Path.Combine(Root, key.RelativePath)).Where(version => version > after).Order()];
 
     /// <summary>Reads one version of a record. Null if the version was removed or marks a deletion.</summary>
     public byte[]? ReadVersion(RecordKey key, long version) =>
-        RecordFile
-            .TryRead(VersionPath(Path.Combine(_root, key.RelativePath), version), version, _maxRecordBytes)
-            ?.Value;
+        RecordFile.TryRead(VersionPath(Path.Combine(Root, key.RelativePath), version), version, _maxRecordBytes)?.Value;
 
     /// <summary>Removes the versions with numbers below <paramref name="before"/>. The current version always stays.</summary>
     public void RemoveVersions(RecordKey key, long before)
     {
-        var folder = Path.Combine(_root, key.RelativePath);
+        var folder = Path.Combine(Root, key.RelativePath);
         Collect(folder, (int)Math.Clamp(NewestVersion(folder) - before + 1, 1, int.MaxValue));
     }
 
@@ -159,12 +160,12 @@ internal sealed class FolderStore : IRecordStore
 
     private string MakeFolder(RecordKey key)
     {
-        var folder = Path.Combine(_root, key.RelativePath);
+        var folder = Path.Combine(Root, key.RelativePath);
         if (!Directory.Exists(folder))
         {
             Directory.CreateDirectory(folder);
             Libc.SyncFolder(Path.GetDirectoryName(folder)!);
-            Libc.SyncFolder(_root); // the table's folder may be new too
+            Libc.SyncFolder(Root); // the table's folder may be new too
         }
 
         return folder;
@@ -201,15 +202,6 @@ internal interface IRecordStore
 
     /// <inheritdoc cref="FolderStore.TryWrite" path="/summary"/>
     Task<bool> TryWrite(RecordKey key, long expected, byte[]? value);
-}
-
-internal sealed class FolderOptions
-{
-    /// <summary>The data folder, on a local file system, shared by all server processes of this machine.</summary>
-    public string Path { get; set; } = "";
-
-    /// <summary>Maximum size of a record's value, in bytes. Redis has the same limit.</summary>
-    public int MaxRecordBytes { get; set; } = 512 << 20;
 }
 
 /// <summary>Thrown if the data folder or a record can't be used. The message names the file and the reason.</summary>

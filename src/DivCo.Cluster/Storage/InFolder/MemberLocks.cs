@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using DivCo.Protocol;
-using Microsoft.Extensions.Options;
 
 namespace DivCo.Cluster.Storage;
 
@@ -11,14 +10,14 @@ namespace DivCo.Cluster.Storage;
 /// is dead, and a paused silo keeps its locks. A missing file proves nothing, because somebody may have deleted it. A live silo creates its
 /// deleted files again.
 /// </summary>
-internal sealed class MemberLocks(IOptions<FolderOptions> options, TimeProvider time)
+internal sealed class MemberLocks(FolderStore store, TimeProvider time)
 {
     private const int WouldBlock = 11; // errno EAGAIN: another process holds the lock.
 
     /// <summary>Time within which a live silo recreates a deleted lock file.</summary>
     private static readonly TimeSpan _restoreTimeout = TimeSpan.FromSeconds(3);
 
-    private readonly string _folder = Path.Combine(Path.GetFullPath(options.Value.Path), "members");
+    private readonly string _folder = Path.Combine(store.Root, "members");
     private readonly ConcurrentDictionary<string, long> _missing = [];
 
     /// <summary>True while a lock file is missing, but a live silo may still recreate it.</summary>

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text.Json.Serialization;
-using Microsoft.Extensions.Options;
 
 namespace DivCo.Cluster.Storage;
 
@@ -37,12 +36,14 @@ internal sealed record MembershipRow(MembershipEntry Entry, Machine? Machine, in
 /// File lock that makes silos join and leave one at a time. If two silos changed the membership table at the same moment, Orleans would wait for 2 to
 /// 4 s. The lock is only an optimization: a silo that can't get the lock within 5 s continues without it.
 /// </summary>
-internal sealed class MembershipChangeLock(IOptions<FolderOptions> options, TimeProvider time)
+internal sealed class MembershipChangeLock(FolderStore store, TimeProvider time)
     : ILifecycleParticipant<ISiloLifecycle>,
         IDisposable
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(20);
+    private const int MaxAttempts = 250;
+
+    private static readonly TimeSpan _pause = TimeSpan.FromMilliseconds(20);
+
     private FileStream? _turn;
 
     public void Participate(ISiloLifecycle lifecycle)
@@ -55,39 +56,26 @@ internal sealed class MembershipChangeLock(IOptions<FolderOptions> options, Time
 
     private async Task Take(CancellationToken cancellation)
     {
-        using var timeout = new CancellationTokenSource(Timeout, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
-        using var retry = new PeriodicTimer(RetryPeriod, time);
-        try
+        for (
+            var attempt = 0;
+            _turn is null && attempt < MaxAttempts && !cancellation.IsCancellationRequested;
+            attempt++
+        )
         {
-            while (!TryTake())
+            try
             {
-                await retry.WaitForNextTickAsync(either.Token);
+                var folder = Directory.CreateDirectory(Path.Combine(store.Root, "members")).FullName;
+                _turn = File.Open(
+                    Path.Combine(folder, "turn"),
+                    FileMode.OpenOrCreate,
+                    FileAccess.Write,
+                    FileShare.None
+                );
             }
-        }
-        catch (OperationCanceledException)
-        {
-            // Timed out: go ahead without the lock.
-        }
-    }
-
-    private bool TryTake()
-    {
-        try
-        {
-            var folder = Directory.CreateDirectory(Path.Combine(Path.GetFullPath(options.Value.Path), "members"));
-            _turn ??= new FileStream(
-                Path.Combine(folder.FullName, "turn"),
-                FileMode.OpenOrCreate,
-                FileAccess.ReadWrite,
-                FileShare.None,
-                1
-            );
-            return true;
-        }
-        catch (IOException)
-        {
-            return false;
+            catch (IOException)
+            {
+                await Task.Delay(_pause, time, CancellationToken.None);
+            }
         }
     }
 
