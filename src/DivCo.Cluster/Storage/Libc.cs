@@ -3,9 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace DivCo.Cluster.Storage;
 
-/// <summary>
-/// File system calls that .NET doesn't have: naming a file without replacing another one, and flushing a folder's directory entries to disk.
-/// </summary>
+/// <summary>A file system call that .NET doesn't have: naming a file without replacing another one.</summary>
 internal static partial class Libc
 {
     private const int NotPermitted = 1,
@@ -16,7 +14,7 @@ internal static partial class Libc
     private const int NoSpace = 28,
         ReadOnly = 30,
         OverQuota = 122;
-    private const int ReadOnlyCloseOnExec = 0x80000;
+
     private const int CurrentFolder = -100;
     private const uint NoReplace = 1;
 
@@ -42,39 +40,17 @@ internal static partial class Libc
             error = Marshal.GetLastPInvokeError();
         }
 
-        return error is AlreadyExists or NoSuchEntry ? false : throw Failed("link", name, error);
-    }
-
-    /// <summary>Flushes a folder's directory entries to disk.</summary>
-    public static void SyncFolder(string folder)
-    {
-        var descriptor = Open(folder, ReadOnlyCloseOnExec);
-        if (descriptor < 0)
-        {
-            throw Failed("open", folder, Marshal.GetLastPInvokeError());
-        }
-
-        try
-        {
-            if (Sync(descriptor) != 0)
-            {
-                throw Failed("fsync", folder, Marshal.GetLastPInvokeError());
-            }
-        }
-        finally
-        {
-            _ = Close(descriptor);
-        }
+        return error is AlreadyExists or NoSuchEntry ? false : throw Failed(name, error);
     }
 
     /// <summary>
     /// Creates the exception for a failed call. A full disk, a read-only disk and an exceeded quota are temporary problems, so they aren't reported
     /// as a damaged store.
     /// </summary>
-    private static IOException Failed(string call, string path, int error)
+    private static IOException Failed(string path, int error)
     {
         var reason = new Win32Exception(error);
-        var message = $"{call} of '{path}' failed: {reason.Message}";
+        var message = $"link of '{path}' failed: {reason.Message}";
         return error is NoSpace or ReadOnly or OverQuota
             ? new IOException(message, reason)
             : new FolderStoreException($"{message}.", reason);
@@ -85,13 +61,4 @@ internal static partial class Libc
 
     [LibraryImport("libc", EntryPoint = "renameat2", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Rename(int oldFolder, string oldName, int newFolder, string newName, uint flags);
-
-    [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    private static partial int Sync(int descriptor);
-
-    [LibraryImport("libc", EntryPoint = "close", SetLastError = true)]
-    private static partial int Close(int descriptor);
 }

@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace DivCo.Training.Checkpoints;
 
 /// <summary>File operations that flush their results to disk before they return, so the results survive a power failure.</summary>
-internal static partial class DurableFiles
+public static partial class DurableFiles
 {
     private const int ReadOnlyFolder = 0x10000; // O_RDONLY | O_DIRECTORY on Linux
     private const int BufferBytes = 1 << 20;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Storage;
 
@@ -87,7 +88,8 @@ internal sealed class FolderStore : IRecordStore
             );
         }
 
-        var folder = MakeFolder(key);
+        var folder = Path.Combine(Root, key.RelativePath);
+        DurableFiles.CreateFolder(folder);
         var temporary = Path.Combine(folder, $"{expected}.{Guid.NewGuid():N}{TemporarySuffix}");
         try
         {
@@ -100,7 +102,7 @@ internal sealed class FolderStore : IRecordStore
                 return false;
             }
 
-            Libc.SyncFolder(folder);
+            DurableFiles.Flush(folder);
         }
         finally
         {
@@ -156,19 +158,6 @@ internal sealed class FolderStore : IRecordStore
         {
             // The new version is durable, only the cleanup has failed. The next write cleans up the remaining files.
         }
-    }
-
-    private string MakeFolder(RecordKey key)
-    {
-        var folder = Path.Combine(Root, key.RelativePath);
-        if (!Directory.Exists(folder))
-        {
-            Directory.CreateDirectory(folder);
-            Libc.SyncFolder(Path.GetDirectoryName(folder)!);
-            Libc.SyncFolder(Root); // the table's folder may be new too
-        }
-
-        return folder;
     }
 
     private static long NewestVersion(string folder)

@@ -1,4 +1,6 @@
 using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Storage;
 
@@ -50,19 +52,11 @@ internal sealed record RecordsIdentity(string Id, string Redis)
     {
         var path = MarkerPath(results, cluster);
         var folder = Path.GetDirectoryName(path)!;
-        var next = $"{path}.{Guid.NewGuid():N}";
         try
         {
-            Directory.CreateDirectory(folder);
-            using (var file = File.Create(next))
-            {
-                file.Write([.. JsonSerializer.SerializeToUtf8Bytes(this, StateJson.Options), (byte)'\n']);
-                file.Flush(flushToDisk: true);
-            }
-
-            File.Move(next, path, overwrite: true);
-            Libc.SyncFolder(folder);
-            Libc.SyncFolder(results); // the folder .divco may be new, so flush its entry too
+            DurableFiles.CreateFolder(folder);
+            AtomicFile.Write(path, JsonSerializer.Serialize(this, StateJson.Options) + "\n");
+            DurableFiles.Flush(folder);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -46,21 +46,7 @@ internal static class DatasetFile
     /// <exception cref="IOException">The file can't be written, or it exists and <paramref name="overwrite"/> is false.</exception>
     public static void Write<T>(string path, T content, bool overwrite)
     {
-        var temporary = $"{path}.{Guid.NewGuid():N}";
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        try
-        {
-            using (var file = File.Create(temporary))
-            {
-                file.Write([.. JsonSerializer.SerializeToUtf8Bytes(content, _json), (byte)'\n']);
-                file.Flush(flushToDisk: true);
-            }
-
-            File.Move(temporary, path, overwrite);
-        }
-        finally
-        {
-            Deletion.Delete(new WorkingFile(temporary));
-        }
+        AtomicFile.Write(path, JsonSerializer.Serialize(content, _json) + "\n", overwrite: overwrite);
     }
 }
