@@ -23,8 +23,9 @@ public sealed class SweepRecordTests : IDisposable
     public async Task A_reopened_record_in_Redis_contains_every_decision()
     {
         using var redis = await RedisProcess.Start();
-        await using var journal = new RedisJournal(
-            new RedisSettings(redis.Endpoints, null, null, null),
+        await using var connection = new RedisConnection(new RedisSettings(redis.Endpoints, null, null, null));
+        var journal = new RedisJournal(
+            connection,
             Microsoft.Extensions.Options.Options.Create(new ClusterOptions { ServiceId = "divco", ClusterId = "divco" })
         );
         await Lives(journal);

@@ -77,22 +77,15 @@ internal sealed class MemberLiveness(
     private async Task StopWatch(CancellationToken cancellation)
     {
         await _stop.CancelAsync();
-        await _watch;
+        await _watch.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task Watch()
     {
         using var tick = new PeriodicTimer(WatchPeriod, time);
-        try
+        while (await tick.WaitForNextTickAsync(_stop.Token))
         {
-            while (await tick.WaitForNextTickAsync(_stop.Token))
-            {
-                await CheckLocks();
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            // Stopping.
+            await CheckLocks();
         }
     }
 

@@ -35,7 +35,7 @@ internal static class RedisHosting
                     ? new CheckedGrainStorage(storage, records)
                     : storage;
             })
-            .AddSingleton(settings)
+            .AddSingleton(_ => new RedisConnection(settings))
             .AddSingleton<IJournal, RedisJournal>()
             .AddSingleton<RedisHealth>()
             .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, RedisNameLease>();
@@ -45,6 +45,24 @@ internal static class RedisHosting
     /// <summary>Lets a process that isn't a silo find the cluster through the membership table in Redis.</summary>
     public static IClientBuilder UseRedisMembership(this IClientBuilder client, RedisSettings settings) =>
         client.UseRedisClustering(redis => redis.ConfigurationOptions = settings.ToConfiguration());
+}
+
+/// <summary>A connection to Redis that is opened at its first use.</summary>
+internal sealed class RedisConnection(RedisSettings settings) : IAsyncDisposable
+{
+    private readonly Lazy<Task<ConnectionMultiplexer>> _redis = new(() =>
+        ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration())
+    );
+
+    public async Task<IDatabase> GetDatabase() => (await _redis.Value).GetDatabase();
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_redis is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
+        {
+            await (await _redis.Value).DisposeAsync();
+        }
+    }
 }
 
 /// <summary>Serializer that writes the same JSON as the folder storage.</summary>

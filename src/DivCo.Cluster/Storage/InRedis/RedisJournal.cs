@@ -10,21 +10,17 @@ namespace DivCo.Cluster.Storage;
 /// </summary>
 /// <param name="records">Checks at each access that Redis still has the cluster's records. Null to skip this check, for example in tests.</param>
 internal sealed class RedisJournal(
-    RedisSettings settings,
+    RedisConnection redis,
     IOptions<ClusterOptions> cluster,
     RedisRecords? records = null
-) : IJournal, IAsyncDisposable
+) : IJournal
 {
     private const string Field = "batch";
     private const int Page = 100;
 
-    private readonly Lazy<Task<ConnectionMultiplexer>> _redis = new(() =>
-        ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration())
-    );
-
     public async IAsyncEnumerable<JournalBatch> Read(string name, long after)
     {
-        var database = await GetDatabase();
+        var database = await redis.GetDatabase();
         StreamEntry[] entries;
         do
         {
@@ -42,7 +38,7 @@ internal sealed class RedisJournal(
     public async Task<bool> TryAppend(string name, long known, byte[] batch)
     {
         await EnsurePresent();
-        var database = await GetDatabase();
+        var database = await redis.GetDatabase();
 
         // Two checks make the append a compare-and-swap. The first check is here: the last batch that the caller knows must exist, so that no batch
         // is missing. The second check is Redis' own: it rejects a batch number that is already taken.
@@ -68,18 +64,10 @@ internal sealed class RedisJournal(
     public async Task Trim(string name, long before)
     {
         await EnsurePresent();
-        var database = await GetDatabase();
+        var database = await redis.GetDatabase();
         if (await database.StreamRangeAsync(Key(name), "-", "+", 1, Order.Descending) is [var newest])
         {
             await database.StreamTrimAsync(Key(name), (int)Math.Max(1, NumberOf(newest) - before + 1));
-        }
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        if (_redis is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
-        {
-            await (await _redis.Value).DisposeAsync();
         }
     }
 
@@ -87,8 +75,6 @@ internal sealed class RedisJournal(
 
     private static long NumberOf(StreamEntry entry) =>
         long.Parse($"{entry.Id}".Split('-')[0], System.Globalization.CultureInfo.InvariantCulture);
-
-    private async Task<IDatabase> GetDatabase() => (await _redis.Value).GetDatabase();
 
     private RedisKey Key(string name) => $"{cluster.Value.ServiceId}/journal/{name}";
 }

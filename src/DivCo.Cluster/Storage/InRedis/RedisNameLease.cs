@@ -11,21 +11,20 @@ namespace DivCo.Cluster.Storage;
 /// reject outdated writes and commands.
 /// </summary>
 internal sealed class RedisNameLease(
-    RedisSettings settings,
+    RedisConnection redis,
     IOptions<ClusterOptions> cluster,
     ILocalSiloDetails local,
     RedisHealth health,
     TimeProvider time,
     ILogger<RedisNameLease> log
-) : ILifecycleParticipant<ISiloLifecycle>, IAsyncDisposable
+) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
     private static readonly TimeSpan _term = TimeSpan.FromSeconds(9);
     private static readonly TimeSpan _renewal = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan _retry = TimeSpan.FromMilliseconds(500);
 
-    private readonly CancellationTokenSource _stop = new();
+    private readonly PeriodicTimer _tick = new(_renewal, time);
     private readonly string _holder = $"{local.SiloAddress}";
-    private ConnectionMultiplexer? _redis;
     private Task _renewing = Task.CompletedTask;
 
     private RedisKey Key => $"{cluster.Value.ServiceId}/{cluster.Value.ClusterId}/names/{local.Name}";
@@ -33,28 +32,19 @@ internal sealed class RedisNameLease(
     public void Participate(ISiloLifecycle lifecycle) =>
         lifecycle.Subscribe(nameof(RedisNameLease), ServiceLifecycleStage.First + 1, Acquire, Release);
 
-    public async ValueTask DisposeAsync()
-    {
-        await _stop.CancelAsync();
-        if (_redis is not null)
-        {
-            await _redis.DisposeAsync();
-        }
-
-        _stop.Dispose();
-    }
+    public void Dispose() => _tick.Dispose();
 
     private async Task Acquire(CancellationToken cancellation)
     {
-        _redis = await ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration());
+        var database = await redis.GetDatabase();
         using var retry = new PeriodicTimer(_retry, time);
         using var timeout = new CancellationTokenSource(_term + _renewal, time);
-        while (!await _redis.GetDatabase().StringSetAsync(Key, _holder, _term, When.NotExists))
+        while (!await database.StringSetAsync(Key, _holder, _term, When.NotExists))
         {
             if (timeout.IsCancellationRequested)
             {
                 throw new RedisException(
-                    $"--name {local.Name}: a silo with this name is already running at {await _redis.GetDatabase().StringGetAsync(Key)}; stop it, or choose another name"
+                    $"--name {local.Name}: a silo with this name is already running at {await database.StringGetAsync(Key)}; stop it, or choose another name"
                 );
             }
 
@@ -66,17 +56,9 @@ internal sealed class RedisNameLease(
 
     private async Task Renew()
     {
-        using var tick = new PeriodicTimer(_renewal, time);
-        try
+        while (await _tick.WaitForNextTickAsync())
         {
-            while (await tick.WaitForNextTickAsync(_stop.Token))
-            {
-                await RenewOnce();
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            // Stopping.
+            await RenewOnce();
         }
     }
 
@@ -84,7 +66,7 @@ internal sealed class RedisNameLease(
     {
         try
         {
-            var database = _redis!.GetDatabase();
+            var database = await redis.GetDatabase();
             if (
                 !await database.LockExtendAsync(Key, _holder, _term)
                 && !await database.StringSetAsync(Key, _holder, _term, When.NotExists)
@@ -108,22 +90,19 @@ internal sealed class RedisNameLease(
 
     private async Task Release(CancellationToken cancellation)
     {
-        await _stop.CancelAsync();
+        _tick.Dispose();
         await _renewing;
-        if (_redis is not null)
+        try
         {
-            try
-            {
-                await _redis.GetDatabase().LockReleaseAsync(Key, _holder);
-            }
-            catch (Exception e) when (e is StackExchange.Redis.RedisException or TimeoutException)
-            {
-                log.LogInformation(
-                    "Cannot release the lease on the name {Name} ({Message}); the lease expires automatically",
-                    local.Name,
-                    e.Message
-                );
-            }
+            await (await redis.GetDatabase()).LockReleaseAsync(Key, _holder);
+        }
+        catch (Exception e) when (e is StackExchange.Redis.RedisException or TimeoutException)
+        {
+            log.LogInformation(
+                "Cannot release the lease on the name {Name} ({Message}); the lease expires automatically",
+                local.Name,
+                e.Message
+            );
         }
     }
 }
@@ -131,11 +110,5 @@ internal sealed class RedisNameLease(
 /// <summary>Result of this silo's last write to Redis. Even an idle silo writes every few seconds, to renew the lease on its name.</summary>
 internal sealed class RedisHealth
 {
-    private volatile bool _isUp = true;
-
-    public bool IsUp
-    {
-        get => _isUp;
-        set => _isUp = value;
-    }
+    public bool IsUp { get; set; } = true;
 }

@@ -10,9 +10,7 @@ namespace DivCo.Cluster.Storage;
 /// </summary>
 internal sealed class RedisRecords(RedisSettings settings, string cluster, string results) : IAsyncDisposable
 {
-    private readonly Lazy<Task<ConnectionMultiplexer>> _redis = new(() =>
-        ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration())
-    );
+    private readonly RedisConnection _redis = new(settings);
 
     /// <summary>The identity (a random text) of the records that this server uses. Null in a gateway until a silo has created them.</summary>
     private volatile string? _id;
@@ -88,21 +86,15 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     /// <returns>The text that Redis has now.</returns>
     public async Task<string> GetOrSet(string key, string text)
     {
-        var database = (await _redis.Value).GetDatabase();
+        var database = await _redis.GetDatabase();
         return await database.StringSetAsync(key, text, when: When.NotExists)
             ? text
             : (await database.StringGetAsync(key)).ToString();
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        if (_redis is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
-        {
-            await (await _redis.Value).DisposeAsync();
-        }
-    }
+    public ValueTask DisposeAsync() => _redis.DisposeAsync();
 
-    private async Task<string?> ReadId() => await (await _redis.Value).GetDatabase().StringGetAsync(Key);
+    private async Task<string?> ReadId() => await (await _redis.GetDatabase()).StringGetAsync(Key);
 }
 
 /// <summary>Orleans' Redis storage with an additional check: all calls fail while the cluster's records are lost.</summary>
