@@ -216,12 +216,9 @@ public sealed class DecisionFileTests : IDisposable
 
     /// <summary>Returns the sweep and its trials as the API shows them.</summary>
     private Sweep Show(CoordinatorState state) =>
-        SweepView.Create(
-            "s",
+        new SweepView("s", new LiveTrials(TimeProvider.System, NullLogger.Instance), _results.Options).Create(
             state,
-            state.Trials,
-            new LiveTrials(TimeProvider.System, NullLogger.Instance),
-            _results.Options
+            state.Trials
         );
 
     /// <param name="cluster">Each name has its own journal. All share the sweep's folder.</param>

@@ -66,7 +66,6 @@ public sealed class TrialPagesTests
             request,
             _trials,
             TrialRanking.Create(new CoordinatorState { Spec = _spec, Trials = _trials }),
-            trial => SweepView.ToApiState(trial.Phase),
             (index, after) => 100ul + (ulong)index > after
         );
 

@@ -129,13 +129,7 @@ public sealed class TrialRankingTests
         var request = new ListTrialsRequest { PageSize = 1, OrderBy = TrialPages.ByValue };
         do
         {
-            var (page, next) = TrialPages.GetPage(
-                request,
-                state.Trials,
-                TrialRanking.Create(state),
-                trial => SweepView.ToApiState(trial.Phase),
-                (_, _) => true
-            );
+            var (page, next) = TrialPages.GetPage(request, state.Trials, TrialRanking.Create(state), (_, _) => true);
             seen.AddRange(page.Select(trial => trial.Index));
             request.PageToken = next;
         } while (request.PageToken != "");

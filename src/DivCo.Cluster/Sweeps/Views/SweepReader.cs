@@ -14,6 +14,8 @@ internal sealed class SweepReader(
     IGrainFactory grains
 )
 {
+    private readonly SweepView _view = new(id, live, options);
+
     /// <summary>
     /// The cached ranking of the trials, and the revision of the sweep for which it was
     /// computed. Without this cache, every page would rank up to 100,000 trials again.
@@ -24,21 +26,14 @@ internal sealed class SweepReader(
     public async Task<Sweep?> GetSweep(bool withTrials, ulong changedAfter)
     {
         var state = withTrials ? await Refresh() : record.State;
-        return state.Spec is null
-            ? null
-            : SweepView.Create(
-                id,
-                state,
-                state.Trials.Where(trial => withTrials && live.HasChanged(trial.Index, changedAfter)),
-                live,
-                options
-            );
+        var shown = state.Trials.Where(trial => withTrials && live.HasChanged(trial.Index, changedAfter));
+        return state.Spec is null ? null : _view.Create(state, shown);
     }
 
     public async Task<ListTrialsResponse?> GetPage(ListTrialsRequest request)
     {
         var state = await Refresh();
-        return state.Spec is null ? null : SweepView.CreatePage(id, request, state, Rank(state), live, options);
+        return state.Spec is null ? null : _view.CreatePage(request, state, Rank(state));
     }
 
     public async Task<Trial?> GetTrial(int index)
@@ -49,7 +44,7 @@ internal sealed class SweepReader(
             return null;
         }
 
-        var view = SweepView.CreateTrial(id, state, state.Trials[index], Rank(state), live, options);
+        var view = _view.CreateTrial(state, state.Trials[index], Rank(state));
         view.Events.AddRange(await GetTrialGrain(index).Events());
         return view;
     }
@@ -60,19 +55,14 @@ internal sealed class SweepReader(
     /// </summary>
     public IReadOnlyList<Checkpoint>? GetCheckpoints(int index) =>
         index < record.State.Trials.Count
-            ?
-            [
-                .. WithReports()
-                    .Trials[index]
-                    .Checkpoints.Select(entry => SweepView.Create(new TrialId(id, index), entry, options)),
-            ]
+            ? [.. WithReports().Trials[index].Checkpoints.Select(entry => _view.CreateCheckpoint(index, entry))]
             : null;
 
     /// <summary>Returns the whole sweep with the cached reports of its trials, without polling them.</summary>
     public Sweep GetLastKnown()
     {
         var state = WithReports();
-        return SweepView.Create(id, state, state.Trials, live, options);
+        return _view.Create(state, state.Trials);
     }
 
     private TrialRanking Rank(CoordinatorState state)

@@ -8,16 +8,10 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>Conversions from the coordinator's record to messages of the public API.</summary>
-internal static class SweepView
+internal sealed class SweepView(string id, LiveTrials live, ServerOptions options)
 {
     /// <summary>Describes the sweep: the number of trials in each state, the best trial, and the trials in <paramref name="shown"/>.</summary>
-    public static Sweep Create(
-        string id,
-        CoordinatorState state,
-        IEnumerable<TrialRecord> shown,
-        LiveTrials live,
-        ServerOptions options
-    )
+    public Sweep Create(CoordinatorState state, IEnumerable<TrialRecord> shown)
     {
         var best = TrialRanking.FindBest(state);
         var status = new SweepStatus
@@ -77,7 +71,7 @@ internal static class SweepView
         if (trials.Count > 0)
         {
             var ranking = TrialRanking.Create(state);
-            status.Trials.AddRange(trials.Select(trial => CreateTrial(id, state, trial, ranking, live, options)));
+            status.Trials.AddRange(trials.Select(trial => CreateTrial(state, trial, ranking)));
         }
 
         return new Sweep
@@ -90,46 +84,25 @@ internal static class SweepView
         int Count(TrialPhase phase) => state.Trials.Count(trial => trial.Phase == phase);
     }
 
-    public static ListTrialsResponse CreatePage(
-        string id,
-        ListTrialsRequest request,
-        CoordinatorState state,
-        TrialRanking ranking,
-        LiveTrials live,
-        ServerOptions options
-    )
+    public ListTrialsResponse CreatePage(ListTrialsRequest request, CoordinatorState state, TrialRanking ranking)
     {
-        var (page, next) = TrialPages.GetPage(
-            request,
-            state.Trials,
-            ranking,
-            trial => ToApiState(trial.Phase),
-            live.HasChanged
-        );
+        var (page, next) = TrialPages.GetPage(request, state.Trials, ranking, live.HasChanged);
         return new ListTrialsResponse
         {
-            Trials = { page.Select(trial => CreateTrial(id, state, trial, ranking, live, options)) },
+            Trials = { page.Select(trial => CreateTrial(state, trial, ranking)) },
             NextPageToken = next,
             Revision = (ulong)live.Revision,
         };
     }
 
-    public static Checkpoint Create(TrialId id, CheckpointEntry entry, ServerOptions options) =>
-        new TrialFiles(id, options.GetTrialFolders(id)).Describe(entry);
+    public Checkpoint CreateCheckpoint(int trial, CheckpointEntry entry) =>
+        new TrialFiles(new TrialId(id, trial), GetFolders(trial)).Describe(entry);
 
-    public static Trial CreateTrial(
-        string sweep,
-        CoordinatorState state,
-        TrialRecord trial,
-        TrialRanking ranking,
-        LiveTrials live,
-        ServerOptions options
-    )
+    public Trial CreateTrial(CoordinatorState state, TrialRecord trial, TrialRanking ranking)
     {
-        var id = new TrialId(sweep, trial.Index);
         var view = new Trial
         {
-            Id = id.ToString(),
+            Id = new TrialId(id, trial.Index).ToString(),
             State = ToApiState(trial.Phase),
             Reason = DescribeReason(trial),
             Step = trial.Step,
@@ -189,17 +162,16 @@ internal static class SweepView
             view.Rank = rank;
         }
 
-        if (trial.Checkpoints.Count > 0)
+        if (trial.Checkpoints is [.., var newest])
         {
-            view.Checkpoint = Create(id, trial.Checkpoints[^1], options);
-            view.Sample = Path.Combine(
-                options.GetTrialFolders(id).Samples,
-                $"step-{trial.Checkpoints[^1].Step:000000}.png"
-            );
+            view.Checkpoint = CreateCheckpoint(trial.Index, newest);
+            view.Sample = Path.Combine(GetFolders(trial.Index).Samples, $"step-{newest.Step:000000}.png");
         }
 
         return view;
     }
+
+    private TrialFolders GetFolders(int trial) => options.GetTrialFolders(new TrialId(id, trial));
 
     /// <summary>Explains the trial's state. Also mentions a collapse, and metrics that couldn't be computed.</summary>
     private static string DescribeReason(TrialRecord trial)

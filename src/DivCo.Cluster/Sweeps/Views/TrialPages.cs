@@ -41,14 +41,13 @@ internal static class TrialPages
         ListTrialsRequest request,
         IEnumerable<TrialRecord> trials,
         TrialRanking ranking,
-        Func<TrialRecord, State> state,
         Func<int, ulong, bool> hasChanged
     )
     {
         var isByValue = request.OrderBy == ByValue;
         var places = trials
             .Where(trial =>
-                (request.States.Count == 0 || request.States.Contains(state(trial)))
+                (request.States.Count == 0 || request.States.Contains(SweepView.ToApiState(trial.Phase)))
                 && (request.ChangedAfter == 0 || hasChanged(trial.Index, request.ChangedAfter))
             )
             .Select(trial =>
