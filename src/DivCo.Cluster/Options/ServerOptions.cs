@@ -146,6 +146,14 @@ internal readonly record struct TrialFolders(string Root)
 
     public string Metrics => Path.Combine(Root, "metrics.jsonl");
 
+    /// <summary>Lists the pictures of samples, ordered by step.</summary>
+    public IEnumerable<(int Step, string Path)> ListPictures() =>
+        from path in Directory.Exists(Samples) ? Directory.GetFiles(Samples, "step-*.png") : []
+        let step = int.TryParse(Path.GetFileNameWithoutExtension(path)["step-".Length..], out var number) ? number : -1
+        where step >= 0
+        orderby step
+        select (step, path);
+
     /// <summary>Returns the place for the results of a training that a user has replaced with --fresh.</summary>
     /// <param name="firstEpoch">First quorum epoch of the new training.</param>
     public TrialFolders GetReplaced(uint firstEpoch) => new(Path.Combine(Root, NameReplaced(firstEpoch)));

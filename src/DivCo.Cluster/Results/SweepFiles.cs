@@ -1,5 +1,3 @@
-using System.Text.Json;
-using System.Text.Json.Nodes;
 using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
@@ -62,31 +60,19 @@ internal sealed class SweepFiles(string id, string folder, MlflowClient? mlflow,
     /// Returns who submitted the sweep, according to its results folder. If the sweep's records were lost and somebody submits the sweep again, it
     /// still belongs to its first submitter.
     /// </summary>
-    /// <param name="caller">Name of the user who submits the sweep now. This name is returned if the folder has no results yet.</param>
-    /// <returns>Null if the results don't name a submitter, because the file is damaged.</returns>
-    public static Task<string?> FindSubmitter(string folder, string? caller) =>
-        FindInStatus(folder, "submitted_by", caller);
-
-    /// <summary>Returns the team of the sweep's submitter. Null if the results don't name a team.</summary>
-    /// <param name="team">Team of the user who submits the sweep now. This team is returned if the folder has no results yet.</param>
-    public static Task<string?> FindTeam(string folder, string? team) => FindInStatus(folder, "team", team);
-
-    private static async Task<string?> FindInStatus(string folder, string name, string? otherwise)
+    /// <param name="caller">The user who submits the sweep now, and their team. They are returned if the folder has no results yet.</param>
+    /// <returns>Nulls if the results don't name a submitter, because the file is damaged.</returns>
+    public static (string? Name, string? Team) FindSubmitter(string folder, (string? Name, string? Team) caller)
     {
-        var path = Path.Combine(folder, Summary);
-        if (!File.Exists(path))
-        {
-            return otherwise;
-        }
-
         try
         {
-            await using var file = File.OpenRead(path);
-            return (string?)(await JsonNode.ParseAsync(file))?["status"]?[name];
+            var status = Read(folder).Status;
+            var team = status.HasTeam ? status.Team : null;
+            return (status.HasSubmittedBy ? status.SubmittedBy : null, team);
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        catch (InvalidDataException)
         {
-            return null;
+            return File.Exists(Path.Combine(folder, Summary)) ? (null, null) : caller;
         }
     }
 

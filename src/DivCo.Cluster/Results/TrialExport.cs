@@ -112,11 +112,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     }
 
     private IEnumerable<(int Step, string Path)> ListPictures(int afterStep) =>
-        from path in Directory.Exists(folders.Samples) ? Directory.GetFiles(folders.Samples, "step-*.png") : []
-        let step = int.TryParse(Path.GetFileNameWithoutExtension(path)["step-".Length..], out var number) ? number : 0
-        where step > afterStep
-        orderby step
-        select (step, path);
+        folders.ListPictures().Where(picture => picture.Step > afterStep);
 
     /// <summary>Exports everything again if the trial has started over. After --fresh on other hardware, the same steps have other values.</summary>
     private async Task NoticeStartOver()

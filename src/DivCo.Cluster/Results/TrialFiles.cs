@@ -56,20 +56,16 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
     }
 
     public List<Sample> ListSamples() =>
-        !Directory.Exists(folders.Samples)
-            ? []
-            :
-            [
-                .. Directory
-                    .EnumerateFiles(folders.Samples, "step-*.png")
-                    .Order(StringComparer.Ordinal)
-                    .Select(path => new Sample
-                    {
-                        TrialId = $"{id}",
-                        Name = Path.GetFileName(path),
-                        Path = path,
-                    }),
-            ];
+        [
+            .. folders
+                .ListPictures()
+                .Select(picture => new Sample
+                {
+                    TrialId = $"{id}",
+                    Name = Path.GetFileName(picture.Path),
+                    Path = picture.Path,
+                }),
+        ];
 
     /// <exception cref="RpcException">The trial has no such picture.</exception>
     public FileChunk ReadSample(DownloadSampleRequest request)

@@ -103,14 +103,10 @@ internal sealed class CoordinatorGrain(
         }
 
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        await Start(
-            SweepControl.Submit(State, spec, time.GetUtcNow(), trace) with
-            {
-                SubmittedBy = await SweepFiles.FindSubmitter(options.GetSweepFolder(Id), submitter),
-                Team = await SweepFiles.FindTeam(options.GetSweepFolder(Id), team),
-                Fresh = fresh,
-            }
-        );
+        var path = options.GetSweepFolder(Id);
+        var owner = await Task.Run(() => SweepFiles.FindSubmitter(path, (submitter, team)));
+        var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
+        await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Fresh = fresh });
         return null;
     }
 

@@ -25,14 +25,14 @@ public sealed class SweepFilesTests : IDisposable
     [InlineData("""{"status": {"submitted_by": "alice"}}""", "alice")]
     [InlineData("""{"status": {}}""", null)]
     [InlineData("""{"status": """, null)]
-    public async Task Results_remain_with_their_submitter(string? file, string? expected)
+    public void Results_remain_with_their_submitter(string? file, string? expected)
     {
         if (file is not null)
         {
             File.WriteAllText(Path.Combine(_folder.Path, "sweep.json"), file);
         }
 
-        Assert.Equal(expected, await SweepFiles.FindSubmitter(_folder.Path, "bob"));
+        Assert.Equal(expected, SweepFiles.FindSubmitter(_folder.Path, ("bob", null)).Name);
     }
 
     [Fact]

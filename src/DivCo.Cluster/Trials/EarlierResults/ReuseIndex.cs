@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
@@ -104,7 +103,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
             List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
-            CopyPictures(order.Trial, from.Samples, to.Samples, found.Step);
+            CopyPictures(order.Trial, from, to.Samples, found.Step);
             return new ReusedResults(
                 found,
                 [
@@ -127,32 +126,14 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>
     /// Copies the sample images of the steps at which this trial writes checkpoints, and of the last step, because the trial may be stopped there.
     /// </summary>
-    private static void CopyPictures(TrialSpec trial, string from, string to, int lastStep)
+    private static void CopyPictures(TrialSpec trial, TrialFolders from, string to, int lastStep)
     {
         Directory.CreateDirectory(to);
-        foreach (var (step, path) in ListPictures(from))
+        foreach (var (step, path) in from.ListPictures())
         {
             if (step == lastStep || (step < lastStep && ResultReuse.HasCheckpoint(trial, step)))
             {
                 File.Copy(path, Path.Combine(to, Path.GetFileName(path)), overwrite: true);
-            }
-        }
-    }
-
-    private static IEnumerable<(int Step, string Path)> ListPictures(string folder)
-    {
-        foreach (var path in Directory.Exists(folder) ? Directory.EnumerateFiles(folder, "step-*.png") : [])
-        {
-            if (
-                int.TryParse(
-                    Path.GetFileName(path)["step-".Length..^".png".Length],
-                    NumberStyles.None,
-                    null,
-                    out var step
-                )
-            )
-            {
-                yield return (step, path);
             }
         }
     }
@@ -190,7 +171,6 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     private TrainedTrial? Read(TrialId id, string file)
     {
         var folder = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
-        List<WrittenCheckpoint> checkpoints = [];
         try
         {
             if (!Directory.Exists(options.GetTrialFolders(id).Root))
@@ -211,17 +191,12 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             }
 
             var hash = TrialHash.Of(trial);
-            foreach (var name in folder.ListNames())
-            {
-                if (FindCheckpoint(folder, name, hash) is { } checkpoint)
-                {
-                    checkpoints.Add(checkpoint);
-                }
-            }
-
-            var pictures = ListPictures(options.GetTrialFolders(id).Samples)
-                .Select(picture => picture.Step)
-                .ToHashSet();
+            var checkpoints = folder
+                .ListNames()
+                .Select(name => FindCheckpoint(folder, name, hash))
+                .OfType<WrittenCheckpoint>()
+                .ToList();
+            var pictures = options.GetTrialFolders(id).ListPictures().Select(picture => picture.Step).ToHashSet();
             return checkpoints.Count == 0
                 ? null
                 : new TrainedTrial(id, trial, entry.MetricsVersion, entry.Took, checkpoints, pictures);
