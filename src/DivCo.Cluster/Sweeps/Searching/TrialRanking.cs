@@ -94,12 +94,7 @@ internal sealed class TrialRanking
     {
         var metrics = TrialScores.MetricsOf(state.Spec!);
         var trials = GetComparableTrials(state);
-        double[][] scores =
-        [
-            .. trials.Select(trial =>
-                metrics.Select((metric, k) => TrialScores.ToScore(metric, ValuesOf(state, trial)!.Values[k])).ToArray()
-            ),
-        ];
+        var scores = trials.Select(trial => TrialScores.ToScores(metrics, ValuesOf(state, trial)!.Values)).ToArray();
         var best = metrics.Select((_, k) => scores.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray();
         return Goals.Front(scores).Select(i => (trials[i], Why(i)));
 
@@ -168,22 +163,10 @@ internal sealed class TrialRanking
         var standings = new Dictionary<int, Standing>();
         foreach (var group in bySteps)
         {
-            var trials = group.ToList();
-            var scores = trials
-                .Select(trial => trial.Values.Select((value, k) => TrialScores.ToScore(metrics[k], value)).ToArray())
-                .ToList();
-            double[] combined =
-                metrics.Count == 1
-                    ? [.. scores.Select(score => score[0])]
-                    : Goals.Combine(scores, [.. metrics.Select(_ => 1.0 / metrics.Count)]);
-            foreach (var (i, trial) in trials.Index())
+            foreach (var (trial, score) in group.Zip(TrialScores.Combine(metrics, group.Select(trial => trial.Values))))
             {
-                standings[trial.Index] = new Standing(
-                    places?.GetValueOrDefault(trial.Index, Standing.Unconfirmed) ?? Standing.Unconfirmed,
-                    group.Key,
-                    combined[i],
-                    trial.Index
-                );
+                var place = places?.GetValueOrDefault(trial.Index, Standing.Unconfirmed) ?? Standing.Unconfirmed;
+                standings[trial.Index] = new Standing(place, group.Key, score, trial.Index);
             }
         }
 

@@ -24,25 +24,27 @@ internal static class TrialScores
     public static double[] Compute(CoordinatorState state, Draws? draws = null)
     {
         var metrics = MetricsOf(state.Spec!);
-        double[][] scores =
-        [
-            .. FinalValues(state)
-                .Select(end =>
-                    end is null
-                        ? [double.NaN, .. new double[metrics.Count - 1]]
-                        : end.Values.Select((value, k) => ToScore(metrics[k], value)).ToArray()
-                ),
-        ];
-        if (metrics.Count == 1)
-        {
-            return [.. scores.Select(score => score[0])];
-        }
+        var unknown = metrics.Select(_ => double.NaN).ToArray();
+        return Combine(metrics, FinalValues(state).Select(end => end?.Values ?? unknown), draws);
+    }
 
+    /// <summary>Returns one score for each list of values. With several metrics, each score depends on all lists.</summary>
+    /// <inheritdoc cref="Compute" path="/param"/>
+    public static double[] Combine(
+        IReadOnlyList<Metric> metrics,
+        IEnumerable<IReadOnlyList<double>> values,
+        Draws? draws = null
+    )
+    {
+        var scores = values.Select(one => ToScores(metrics, one)).ToList();
         var weights = draws is { } random
             ? Goals.Weights(random, metrics.Count)
             : [.. metrics.Select(_ => 1.0 / metrics.Count)];
-        return Goals.Combine(scores, weights);
+        return metrics.Count == 1 ? [.. scores.Select(score => score[0])] : Goals.Combine(scores, weights);
     }
+
+    public static double[] ToScores(IReadOnlyList<Metric> metrics, IReadOnlyList<double> values) =>
+        [.. metrics.Zip(values, ToScore)];
 
     /// <summary>
     /// Returns each trial's values at its last step. If a trial was halted earlier, returns the values
@@ -111,7 +113,7 @@ internal static class TrialScores
             return new Curve(
                 trial.Index,
                 SweepPlan.GetLastStep(state.Spec!, trial),
-                competes ? ComputeScores(trial, scoreOf) : []
+                competes ? [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))] : []
             )
             {
                 IsLost = competes && trial.IsLost,
@@ -122,11 +124,6 @@ internal static class TrialScores
             };
         }
     }
-
-    private static List<(int Step, double Score)> ComputeScores(
-        TrialRecord trial,
-        Func<TrialRecord, StepValues, double> scoreOf
-    ) => [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))];
 
     /// <summary>
     /// Returns a function that scores a trial at one of its checkpoints. The score of a collapsed trial is NaN: its values may be good, but
@@ -140,39 +137,14 @@ internal static class TrialScores
             return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        var combined = CombineMetrics(state.Trials.Where(trial => trial.Collapse.Found is null), metrics);
-        return (trial, values) => combined.GetValueOrDefault((trial.Index, values.Step), double.NaN);
-    }
-
-    /// <summary>Combines the metrics of each checkpoint into one number. The number depends on the values of all trials at the same step.</summary>
-    private static Dictionary<(int, int), double> CombineMetrics(
-        IEnumerable<TrialRecord> trials,
-        IReadOnlyList<Metric> metrics
-    )
-    {
-        var combined = new Dictionary<(int, int), double>();
-        foreach (
-            var step in trials
-                .SelectMany(trial => trial.Values.Select(value => (trial.Index, value)))
-                .GroupBy(entry => entry.value.Step)
-        )
-        {
-            var entries = step.ToList();
-            var scores = Goals.Combine(
-                [
-                    .. entries.Select(entry =>
-                        metrics.Select((metric, k) => ToScore(metric, entry.value.Values[k])).ToArray()
-                    ),
-                ],
-                [.. metrics.Select(_ => 1.0 / metrics.Count)]
-            );
-            for (var i = 0; i < entries.Count; i++)
-            {
-                combined[(entries[i].Index, step.Key)] = scores[i];
-            }
-        }
-
-        return combined;
+        // A checkpoint's score depends on the values of all trials at the same step.
+        var combined = state
+            .Trials.Where(trial => trial.Collapse.Found is null)
+            .SelectMany(trial => trial.Values, (trial, at) => (Key: (trial.Index, at.Step), at.Values))
+            .GroupBy(entry => entry.Key.Step)
+            .SelectMany(step => step.Zip(Combine(metrics, step.Select(entry => entry.Values))))
+            .ToLookup(scored => scored.First.Key, scored => scored.Second);
+        return (trial, values) => combined[(trial.Index, values.Step)].LastOrDefault(double.NaN);
     }
 
     /// <summary>
