@@ -132,7 +132,7 @@ internal sealed class JobRun(
         IPEndPoint exchange;
         using (var free = ServerPorts.ListenOnFreePort(job.Tasks > 1 ? FindAddress() : IPAddress.Loopback))
         {
-            exchange = (IPEndPoint)free.LocalEndpoint;
+            exchange = (IPEndPoint)free.LocalEndPoint!;
         }
 
         var server = CreateServer($"{shares[0]}", exchange.Address) with { ExchangePort = exchange.Port };

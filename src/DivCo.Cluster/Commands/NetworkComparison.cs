@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -20,9 +21,6 @@ internal static class NetworkComparison
 {
     /// <summary>The command of divco that the child process runs. It reads the sweep from standard input, and calls <see cref="RunHere"/>.</summary>
     public const string Command = "compare-networks";
-
-    private const string Error = "error ",
-        Warning = "warning ";
 
     /// <summary>The fields that determine the shapes of the networks' inputs.</summary>
     private static readonly string[] _deciding =
@@ -70,20 +68,17 @@ internal static class NetworkComparison
             dataRoot,
             cancel
         );
-        if (end.ExitCode != 0)
-        {
-            return ([], end.DescribeFailure());
-        }
-
-        return ([.. Read(Error), .. Read(Warning)], null);
-
-        IEnumerable<NetworkFinding> Read(string kind) =>
+        // libtorch may print other lines.
+        var found =
             from line in Lines(end.Output)
-            where line.StartsWith(kind, StringComparison.Ordinal)
-            select CreateFinding(line[kind.Length..], isError: kind == Error);
+            where line.StartsWith('{')
+            select JsonSerializer.Deserialize<NetworkFinding>(line);
+        return end.ExitCode == 0
+            ? ([.. found.OrderByDescending(one => one.IsError)], null)
+            : ([], end.DescribeFailure());
     }
 
-    /// <summary>Compares the networks in this process. Returns a line for each problem.</summary>
+    /// <summary>Compares the networks in this process. Returns a line of JSON for each problem.</summary>
     public static IEnumerable<string> RunHere(SweepSpec sweep, HashSet<string> unusable, DeviceChoice devices)
     {
         var trials = SelectTrials(sweep).ToList();
@@ -108,7 +103,9 @@ internal static class NetworkComparison
 
         return found
             .Concat(error is null ? [] : [new("trial.model", $"the networks were not tried on a GPU: {error}", false)])
-            .Select(one => $"{(one.IsError ? Error : Warning)}{one.Field}: {one.Message.ReplaceLineEndings(" ")}")
+            .Select(one =>
+                JsonSerializer.Serialize(one with { Message = one.Message.ReplaceLineEndings(" ").TrimEnd('.') })
+            )
             .Distinct();
 
         List<NetworkFinding> CompareOn(ComputeDevice device) =>
@@ -190,7 +187,7 @@ internal static class NetworkComparison
     private static NetworkFinding CreateFinding(string message, bool isError)
     {
         var end = message.IndexOf(": ", StringComparison.Ordinal);
-        return new NetworkFinding(message[..end], message[(end + 2)..].TrimEnd('.'), isError);
+        return new NetworkFinding(message[..end], message[(end + 2)..], isError);
     }
 }
 

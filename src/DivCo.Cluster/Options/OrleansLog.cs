@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using DivCo.Cluster.Storage;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Runtime.Messaging;
@@ -14,7 +13,9 @@ internal sealed class OrleansLog(TimeProvider time)
 {
     private static readonly TimeSpan _pause = TimeSpan.FromMinutes(1);
 
-    private readonly ConcurrentDictionary<(string Category, int Event), Repeats> _written = [];
+    /// <summary>For each kind of entry: when the last one was written, and how many were left out since.</summary>
+    private readonly Dictionary<(string Category, int Event), (long At, int Left)> _written = [];
+    private readonly Lock _lock = new();
 
     /// <summary>Returns true for Orleans' entries. Orleans logs a failed write under the name of our storage class.</summary>
     public static bool Is(string category) =>
@@ -35,10 +36,14 @@ internal sealed class OrleansLog(TimeProvider time)
             return (level, $"{text} {exception}");
         }
 
-        var repeats = _written.GetOrAdd((category, eventId), _ => new Repeats());
-        return repeats.Count(time, _pause) is { } left
-            ? (LogLevel.Warning, $"{text} {RemoveStack(exception?.GetBaseException().Message ?? "")}{Describe(left)}")
-            : null;
+        lock (_lock)
+        {
+            var isRecent =
+                _written.TryGetValue((category, eventId), out var last) && time.GetElapsedTime(last.At) < _pause;
+            _written[(category, eventId)] = isRecent ? (last.At, last.Left + 1) : (time.GetTimestamp(), 0);
+            var cause = RemoveStack(exception?.GetBaseException().Message ?? "");
+            return isRecent ? null : (LogLevel.Warning, $"{text} {cause}{Describe(last.Left)}");
+        }
     }
 
     /// <summary>Removes the stack trace that Orleans appends to the messages of its exceptions.</summary>
@@ -64,29 +69,4 @@ internal sealed class OrleansLog(TimeProvider time)
                 or Orleans.Clustering.Redis.RedisClusteringException
         || Obstacle.FromException(exception) is not null
         || (exception.InnerException is { } inner && IsTemporary(inner));
-
-    /// <summary>A rate limit for log entries of one kind. Counts the entries that are left out.</summary>
-    private sealed class Repeats
-    {
-        private readonly Lock _lock = new();
-        private long? _last;
-        private int _left;
-
-        /// <summary>Returns null if this entry must be left out. Otherwise, returns how many entries were left out before it.</summary>
-        public int? Count(TimeProvider time, TimeSpan pause)
-        {
-            lock (_lock)
-            {
-                if (_last is { } last && time.GetElapsedTime(last) < pause)
-                {
-                    _left++;
-                    return null;
-                }
-
-                (_last, var before) = (time.GetTimestamp(), _left);
-                _left = 0;
-                return before;
-            }
-        }
-    }
 }

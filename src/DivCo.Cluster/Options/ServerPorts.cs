@@ -31,7 +31,7 @@ internal static class ServerPorts
             (nameof(settings.GatewayPort), settings.GatewayPort, hasGrains),
         ];
         var chosen = ports.ToDictionary(port => port.Name, _ => 0);
-        var listeners = new List<TcpListener>();
+        var listeners = new List<Socket>();
         foreach (
             var (name, port, _) in ports.Where(port => port.IsServed && port.Wanted is >= 0 and <= ushort.MaxValue)
         )
@@ -44,9 +44,9 @@ internal static class ServerPorts
             };
             try
             {
-                var listener = port == 0 ? ListenOnFreePort(address) : Start(address, port);
+                var listener = port == 0 ? ListenOnFreePort(address) : Listen(new IPEndPoint(address, port));
                 listeners.Add(listener);
-                chosen[name] = ((IPEndPoint)listener.LocalEndpoint).Port;
+                chosen[name] = ((IPEndPoint)listener.LocalEndPoint!).Port;
             }
             catch (SocketException e)
             {
@@ -65,7 +65,7 @@ internal static class ServerPorts
     /// Returns a listener on a free port below 32768. Linux uses higher ports for outgoing connections, so another process could take a higher port
     /// before this server listens on it. A claim keeps other servers from choosing the same port.
     /// </summary>
-    public static TcpListener ListenOnFreePort(IPAddress address)
+    public static Socket ListenOnFreePort(IPAddress address)
     {
         for (var attempt = 0; attempt < Attempts; attempt++)
         {
@@ -73,7 +73,7 @@ internal static class ServerPorts
             try
             {
                 _claims.Add(Claim(port));
-                return Start(address, port);
+                return Listen(new IPEndPoint(address, port));
             }
             catch (SocketException e)
                 when (e.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied)
@@ -82,39 +82,28 @@ internal static class ServerPorts
             }
         }
 
-        return Start(address, 0);
+        return Listen(new IPEndPoint(address, 0));
     }
 
     /// <summary>
     /// Claims a port by binding a Unix socket to an abstract name, one without a file. Like a port, such a name can be used only once per network
     /// namespace, and it becomes free when the process ends.
     /// </summary>
-    private static Socket Claim(int port)
-    {
-        var claim = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            claim.Bind(new UnixDomainSocketEndPoint($"\0divco/port/{port}"));
-            return claim;
-        }
-        catch
-        {
-            claim.Dispose();
-            throw;
-        }
-    }
+    private static Socket Claim(int port) => Listen(new UnixDomainSocketEndPoint($"\0divco/port/{port}"));
 
-    private static TcpListener Start(IPAddress address, int port)
+    private static Socket Listen(EndPoint address)
     {
-        var listener = new TcpListener(address, port);
+        var protocol = address is IPEndPoint ? ProtocolType.Tcp : ProtocolType.Unspecified;
+        var socket = new Socket(address.AddressFamily, SocketType.Stream, protocol);
         try
         {
-            listener.Start();
-            return listener;
+            socket.Bind(address);
+            socket.Listen();
+            return socket;
         }
         catch
         {
-            listener.Dispose();
+            socket.Dispose();
             throw;
         }
     }

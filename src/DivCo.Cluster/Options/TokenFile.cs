@@ -9,21 +9,17 @@ namespace DivCo.Cluster.Options;
 /// The file of valid tokens, stored as hashes. A line has a name, a role, a hash and optionally an expiry time and a team.
 /// Empty lines and lines starting with # are ignored.
 /// </summary>
-internal sealed class TokenFile
+internal sealed class TokenFile(
+    string name,
+    IReadOnlyList<string> lines,
+    IReadOnlyList<(byte[] Hash, TokenHolder Holder)> known
+)
 {
-    private readonly IReadOnlyList<(byte[] Hash, TokenHolder Holder)> _tokens;
+    public string Name => name;
 
-    private TokenFile(
-        string name,
-        IReadOnlyList<string> lines,
-        IReadOnlyList<(byte[] Hash, TokenHolder Holder)> tokens
-    ) => (Name, Lines, _tokens) = (name, lines, tokens);
+    public IReadOnlyList<string> Lines => lines;
 
-    public string Name { get; }
-
-    public IReadOnlyList<string> Lines { get; }
-
-    public int Count => _tokens.Count;
+    public int Count => known.Count;
 
     /// <returns>The tokens of the valid lines, and the errors of the other lines.</returns>
     public static (TokenFile Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
@@ -119,9 +115,9 @@ internal sealed class TokenFile
     {
         var hash = Encoding.ASCII.GetBytes(AccessToken.Hash(token));
         TokenHolder? found = null;
-        foreach (var (known, holder) in _tokens)
+        foreach (var (stored, holder) in known)
         {
-            found = CryptographicOperations.FixedTimeEquals(known, hash) ? holder : found;
+            found = CryptographicOperations.FixedTimeEquals(stored, hash) ? holder : found;
         }
 
         return found;

@@ -94,8 +94,8 @@ internal static class TlsHandshakeLog
 {
     private static readonly object _agreed = new();
 
-    /// <summary>Logs connections that end without a completed handshake. Must be added to the connection's middleware before TLS.</summary>
-    public static void LogFailedHandshakes(this ListenOptions listen, string port)
+    /// <summary>Adds TLS to a port, and logs connections that end without a completed handshake.</summary>
+    public static void UseLoggedTls(this ListenOptions listen, string port, Action addTls)
     {
         var log = listen.ApplicationServices.GetRequiredService<ILogger<ServerCertificates>>();
         listen.Use(next =>
@@ -113,12 +113,13 @@ internal static class TlsHandshakeLog
                 }
             }
         );
-    }
-
-    /// <summary>Marks a connection whose handshake has succeeded. Must be added to the connection's middleware after TLS.</summary>
-    public static ConnectionContext MarkHandshakeDone(this ConnectionContext connection)
-    {
-        connection.Items[_agreed] = _agreed;
-        return connection;
+        addTls();
+        listen.Use(next =>
+            connection =>
+            {
+                connection.Items[_agreed] = _agreed;
+                return next(connection);
+            }
+        );
     }
 }

@@ -184,35 +184,29 @@ internal static class ServerEndpoints
             return;
         }
 
-        listen.LogFailedHandshakes("API");
-        listen.UseHttps(https => https.ServerCertificateSelector = (_, _) => certificates.Api);
-        listen.Use(next => connection => next(connection.MarkHandshakeDone()));
+        listen.UseLoggedTls("API", () =>
+            listen.UseHttps(https => https.ServerCertificateSelector = (_, _) => certificates.Api)
+        );
     }
 
     private static void ServeExchange(this ListenOptions listen, ServerCertificates? certificates)
     {
         listen.Protocols = HttpProtocols.Http2;
-        if (certificates is not null)
+        if (certificates is null)
         {
-            var log = listen.ApplicationServices.GetRequiredService<ILogger<ServerCertificates>>();
-            listen.LogFailedHandshakes("exchange");
-            listen.UseHttps(
-                new TlsHandshakeCallbackOptions
-                {
-                    OnConnection = handshake =>
-                        new(
-                            certificates.ForInbound(reason =>
-                                log.LogWarning(
-                                    "The gradient exchange rejected the peer at {Peer}: {Reason}",
-                                    handshake.Connection.RemoteEndPoint,
-                                    reason
-                                )
-                            )
-                        ),
-                }
-            );
-            listen.Use(next => connection => next(connection.MarkHandshakeDone()));
+            return;
         }
+
+        var log = listen.ApplicationServices.GetRequiredService<ILogger<ServerCertificates>>();
+        var tls = new TlsHandshakeCallbackOptions
+        {
+            OnConnection = handshake =>
+                new(certificates.ForInbound(reason => LogRefusal(handshake.Connection.RemoteEndPoint, reason))),
+        };
+        listen.UseLoggedTls("exchange", () => listen.UseHttps(tls));
+
+        void LogRefusal(EndPoint? peer, string reason) =>
+            log.LogWarning("The gradient exchange rejected the peer at {Peer}: {Reason}", peer, reason);
     }
 
     private static void MapPort(

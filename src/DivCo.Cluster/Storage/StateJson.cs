@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
-using Struct = Google.Protobuf.WellKnownTypes.Struct;
 
 namespace DivCo.Cluster.Storage;
 
@@ -105,6 +104,3 @@ public sealed class LimitsConverter() : MessageConverter<Limits>(Limits.Parser);
 
 [RegisterConverter]
 public sealed class CheckpointConverter() : MessageConverter<Checkpoint>(Checkpoint.Parser);
-
-[RegisterConverter]
-public sealed class StructConverter() : MessageConverter<Struct>(Struct.Parser);

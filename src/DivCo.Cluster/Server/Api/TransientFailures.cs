@@ -11,23 +11,25 @@ namespace DivCo.Cluster.Server;
 /// <param name="records">The cluster's records in Redis. Null if the records are in a folder.</param>
 internal sealed class TransientFailures(RedisRecords? records = null) : CallWrapper
 {
-    protected override Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call) =>
-        type == MethodType.Unary ? RunUnary(call) : RunStream(call);
-
-    private async Task RunUnary(Func<Task> call)
+    protected override async Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call)
     {
-        ThrowIfRecordsLost();
+        if (records?.Loss is { } loss)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, loss));
+        }
+
+        var isStream = type != MethodType.Unary;
         try
         {
             await call();
         }
-        catch (Exception e) when (Obstacle.FromException(e) is { IsRedis: false } obstacle)
+        catch (Exception e) when (!isStream && Obstacle.FromException(e) is { IsRedis: false } obstacle)
         {
             throw new RpcException(
                 new Status(StatusCode.FailedPrecondition, $"the server {obstacle.Text}; try again later", e)
             );
         }
-        catch (Exception e) when (FindUnreadableRecord(e) is { } record)
+        catch (Exception e) when (!isStream && FindUnreadableRecord(e) is { } record)
         {
             throw new RpcException(
                 new Status(
@@ -38,57 +40,21 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
                 )
             );
         }
-        catch (Exception e) when (IsTransient(e))
+        catch (Exception e) when (e is OrleansException or TimeoutException)
         {
-            throw Unavailable(e);
-        }
-    }
-
-    private async Task RunStream(Func<Task> call)
-    {
-        ThrowIfRecordsLost();
-        try
-        {
-            await call();
-        }
-        catch (Exception e) when (IsTransient(e))
-        {
-            throw Unavailable(e);
+            var reason = Obstacle.FromException(e) is { IsRedis: true }
+                ? "the Redis server with the cluster's records doesn't answer; training continues, try again later"
+                : $"the cluster is recovering from the loss of a server; try again ({e.Message.Split('\n')[0].TrimEnd()})";
+            throw new RpcException(new Status(StatusCode.Unavailable, reason, e));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.FailedPrecondition,
-                    $"the server cannot read a file: {e.Message}; try again later",
-                    e
-                )
-            );
-        }
-    }
-
-    private void ThrowIfRecordsLost()
-    {
-        if (records?.Loss is { } loss)
-        {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, loss));
+            var reason = $"the server cannot read a file: {e.Message}; try again later";
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, reason, e));
         }
     }
 
     /// <summary>Returns the error of a damaged record, which Orleans may have wrapped. No retry repairs it. Null for other errors.</summary>
     private static Exception? FindUnreadableRecord(Exception? e) =>
         e is null or FolderStoreException ? e : FindUnreadableRecord(e.InnerException);
-
-    private static bool IsTransient(Exception e) => e is OrleansException or TimeoutException;
-
-    private static RpcException Unavailable(Exception e) =>
-        new(
-            new Status(
-                StatusCode.Unavailable,
-                Obstacle.FromException(e) is { IsRedis: true }
-                    ? "the Redis server with the cluster's records doesn't answer; training continues, try again later"
-                    : $"the cluster is recovering from the loss of a server; try again ({e.Message.Split('\n')[0].TrimEnd()})",
-                e
-            )
-        );
 }

@@ -140,14 +140,15 @@ internal static class FailedStart
         using var deadline = new CancellationTokenSource(_timeout);
         try
         {
+            // The update fails if another silo has changed the table in the meantime.
+            var own = services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
             while (
-                !await TryMarkDead(
-                    members,
-                    services.GetRequiredService<ILocalSiloDetails>().SiloAddress,
-                    deadline.Token
-                )
+                await members.ReadRowAsync(own, deadline.Token)
+                    is { Members: [({ Status: not SiloStatus.Dead } row, var etag)] } table
             )
             {
+                row.Status = SiloStatus.Dead;
+                await members.UpdateRowAsync(row, etag, table.Version.Next(), deadline.Token);
                 deadline.Token.ThrowIfCancellationRequested();
             }
         }
@@ -158,22 +159,5 @@ internal static class FailedStart
                 e.Message
             );
         }
-    }
-
-    /// <returns>False if another silo changed the table in the meantime.</returns>
-    private static async Task<bool> TryMarkDead(
-        IMembershipTable members,
-        SiloAddress own,
-        CancellationToken cancellation
-    )
-    {
-        var table = await members.ReadRowAsync(own, cancellation);
-        if (table.Members is not [{ } row] || row.Item1.Status == SiloStatus.Dead)
-        {
-            return true;
-        }
-
-        row.Item1.Status = SiloStatus.Dead;
-        return await members.UpdateRowAsync(row.Item1, row.Item2, table.Version.Next(), cancellation);
     }
 }
