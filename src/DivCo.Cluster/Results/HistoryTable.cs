@@ -33,23 +33,17 @@ internal static class HistoryTable
         await using (var file = File.Create(path + ".next"))
         {
             await using var writer = await ParquetWriter.CreateAsync(new ParquetSchema(fields), file);
-            var rows = new List<(int Trial, MetricsLine Line)>();
-            foreach (var trial in sweep.Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index))
+            var rows = sweep
+                .Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index)
+                .ToAsyncEnumerable()
+                .SelectMany(
+                    trial => new MetricsReader(metricsOf(trial), afterStep: 0).Read(default),
+                    (trial, line) => (trial, line)
+                );
+            await foreach (var group in rows.Chunk(RowsOfGroup).DefaultIfEmpty([]))
             {
-                await foreach (
-                    var line in new MetricsReader(metricsOf(trial), afterStep: 0).Read(CancellationToken.None)
-                )
-                {
-                    rows.Add((trial, line));
-                    if (rows.Count == RowsOfGroup)
-                    {
-                        await WriteGroup(writer, fields, names, rows);
-                        rows.Clear();
-                    }
-                }
+                await WriteGroup(writer, fields, names, group);
             }
-
-            await WriteGroup(writer, fields, names, rows);
         }
 
         File.Move(path + ".next", path, overwrite: true);
@@ -59,7 +53,7 @@ internal static class HistoryTable
         ParquetWriter writer,
         DataField[] fields,
         string[] names,
-        List<(int Trial, MetricsLine Line)> rows
+        (int Trial, MetricsLine Line)[] rows
     )
     {
         using var group = writer.CreateRowGroup();

@@ -48,33 +48,11 @@ internal static class PlaintextProtocols
 
     private static async Task<bool> BeginsWithPreface(ConnectionContext connection, CancellationToken cancellation)
     {
-        while (true)
-        {
-            var read = await connection.Transport.Input.ReadAsync(cancellation);
-            var isPreface = IsPreface(read.Buffer);
-            connection.Transport.Input.AdvanceTo(
-                read.Buffer.Start,
-                isPreface is null ? read.Buffer.End : read.Buffer.Start
-            );
-            if (isPreface is { } known || read.IsCompleted)
-            {
-                return isPreface ?? false;
-            }
-        }
-    }
-
-    /// <summary>Returns whether the bytes begin an HTTP/2 connection. Null if more bytes are needed to decide.</summary>
-    private static bool? IsPreface(ReadOnlySequence<byte> bytes)
-    {
-        Span<byte> first = stackalloc byte[Preface.Length];
-        first = first[..(int)Math.Min(bytes.Length, first.Length)];
-        bytes.Slice(0, first.Length).CopyTo(first);
-        if (!Preface.StartsWith(first))
-        {
-            return false;
-        }
-
-        return first.Length == Preface.Length ? true : null;
+        // Every HTTP/1.1 request is longer than the preface.
+        var read = await connection.Transport.Input.ReadAtLeastAsync(Preface.Length, cancellation);
+        var isPreface = new SequenceReader<byte>(read.Buffer).IsNext(Preface);
+        connection.Transport.Input.AdvanceTo(read.Buffer.Start);
+        return isPreface;
     }
 
     /// <summary>Tells Kestrel that HTTP/2 was negotiated, as ALPN does with TLS.</summary>

@@ -13,13 +13,13 @@ public sealed class CertificateExpiryTests
 
     [Theory]
     [InlineData(365, 31, "None")]
-    [InlineData(365, 30, "Soon", "silo.crt", "30 days", "2027-01-31")]
-    [InlineData(365, 7, "Urgent", "silo.crt", "7 days", "2027-01-08")]
-    [InlineData(365, 1, "Urgent", "silo.crt", "24 hours", "2027-01-02")]
-    [InlineData(365, -1, "Urgent", "silo.crt", "expired", "2026-12-31")]
+    [InlineData(365, 30, "Warning", "silo.crt", "30 days", "2027-01-31")]
+    [InlineData(365, 7, "Error", "silo.crt", "7 days", "2027-01-08")]
+    [InlineData(365, 1, "Error", "silo.crt", "24 hours", "2027-01-02")]
+    [InlineData(365, -1, "Error", "silo.crt", "expired", "2026-12-31")]
     [InlineData(90, 29, "None")]
     [InlineData(4, 2, "None")]
-    [InlineData(4, 1, "Urgent", "silo.crt", "24 hours", "2027-01-02")]
+    [InlineData(4, 1, "Error", "silo.crt", "24 hours", "2027-01-02")]
     public void A_certificate_is_reported_in_time_and_one_that_is_replaced_regularly_only_if_that_fails(
         int life,
         int left,

@@ -22,20 +22,20 @@ internal sealed record CertificateExpiry(string Name, string File, DateTimeOffse
             certificate.NotAfter.ToUniversalTime()
         );
 
-    /// <summary>Returns whether the certificate expires soon, with a message that says what to do.</summary>
+    /// <summary>Returns a warning or an error that says what to do if the certificate expires soon, and otherwise the level None.</summary>
     /// <remarks>
     /// Some authorities issue certificates for a few days and replace them automatically.
     /// Such a certificate counts as expiring soon only in the last quarter of its validity.
     /// </remarks>
-    public (CertificateUrgency Urgency, string Reason) Check(DateTimeOffset now)
+    public (LogLevel Urgency, string Reason) Check(DateTimeOffset now)
     {
         var left = Until - now;
         if (left > TimeSpan.FromDays(WarningDays) || left > (Until - From) / 4)
         {
-            return (CertificateUrgency.None, "");
+            return (LogLevel.None, "");
         }
 
-        var urgency = left > TimeSpan.FromDays(UrgentDays) ? CertificateUrgency.Soon : CertificateUrgency.Urgent;
+        var urgency = left > TimeSpan.FromDays(UrgentDays) ? LogLevel.Warning : LogLevel.Error;
         var date = Until.ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
         return left <= TimeSpan.Zero
             ? (urgency, $"the certificate {File} expired on {date}; replace it now")
@@ -46,17 +46,6 @@ internal sealed record CertificateExpiry(string Name, string File, DateTimeOffse
         left < TimeSpan.FromDays(2)
             ? CountText.Format((long)Math.Ceiling(left.TotalHours), "hour")
             : CountText.Format((long)Math.Floor(left.TotalDays), "day");
-}
-
-internal enum CertificateUrgency
-{
-    None,
-
-    /// <summary>The certificate expires within 30 days.</summary>
-    Soon,
-
-    /// <summary>The certificate expires within 7 days, or has expired.</summary>
-    Urgent,
 }
 
 /// <summary>All certificates that this server uses. Empty if the server uses no TLS.</summary>
@@ -73,11 +62,11 @@ internal sealed class CertificatesInUse(ServerCertificates? own, RedisSettings? 
     public IReadOnlyList<CertificateExpiry> List() => [.. own?.Expiries ?? [], .. ShownByRedis, .. _redis];
 
     /// <summary>Returns the certificates that expire soon, each as a message for the user.</summary>
-    public IReadOnlyList<(CertificateUrgency Urgency, string Reason)> FindExpiring() =>
+    public IReadOnlyList<(LogLevel Urgency, string Reason)> FindExpiring() =>
         [
             .. List()
                 .Select(certificate => certificate.Check(time.GetUtcNow()))
-                .Where(check => check.Urgency != CertificateUrgency.None),
+                .Where(check => check.Urgency != LogLevel.None),
         ];
 
     /// <summary>Returns only the authority that expires last, because the file may also contain the old authority that it replaced.</summary>
@@ -109,7 +98,7 @@ internal sealed class CertificateWatch(CertificatesInUse certificates, TimeProvi
         {
             foreach (var (urgency, reason) in certificates.FindExpiring())
             {
-                log.Log(urgency == CertificateUrgency.Urgent ? LogLevel.Error : LogLevel.Warning, "{Reason}", reason);
+                log.Log(urgency, "{Reason}", reason);
             }
         } while (await timer.WaitForNextTickAsync(stoppingToken));
     }

@@ -97,26 +97,15 @@ internal readonly record struct RecordKey(string Table, string Key)
     /// </summary>
     public static string ToFileName(string key)
     {
-        var name = new StringBuilder(key.Length);
-        foreach (var unit in Encoding.UTF8.GetBytes(key))
-        {
-            if (char.IsAsciiLetterOrDigit((char)unit) || unit is (byte)'-' or (byte)'_')
-            {
-                name.Append((char)unit);
-            }
-            else
-            {
-                name.Append('%').Append(unit.ToString("X2"));
-            }
-        }
+        var name = Uri.EscapeDataString(key).Replace(".", "%2E").Replace("~", "%7E");
 
         // '+' appears in shortened names only, so they never collide with full names.
         return name.Length switch
         {
             0 => "+",
-            <= MaxNameLength => name.ToString(),
+            <= MaxNameLength => name,
             _ =>
-                $"{name.ToString(0, MaxNameLength - 65)}+{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(key)))}",
+                $"{name[..(MaxNameLength - 65)]}+{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(key)))}",
         };
     }
 }

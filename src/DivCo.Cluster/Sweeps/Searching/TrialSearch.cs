@@ -122,11 +122,7 @@ internal static class TrialSearch
     private static Struct With(Struct parameters, Struct given)
     {
         var all = parameters.Clone();
-        foreach (var (path, value) in given.Fields)
-        {
-            all.Fields[path] = value;
-        }
-
+        all.MergeFrom(given);
         return all;
     }
 
@@ -176,12 +172,7 @@ internal static class TrialSearch
             : method.Learns ? CollectResults(state, pointCache, known, draws) with { Index = place }
             : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
         var proposal = method.Method.Next(pointCache.Space, results, draws);
-        var drawn = new Struct();
-        foreach (var (path, value) in proposal.Parameters)
-        {
-            drawn.Fields[path] = value;
-        }
-
+        var drawn = new Struct { Fields = { proposal.Parameters.ToDictionary() } };
         var trial = CreateTrial(
             index,
             drawn,

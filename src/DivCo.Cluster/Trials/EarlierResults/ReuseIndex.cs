@@ -26,11 +26,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             Directory.CreateDirectory(folder);
             var file = Path.Combine(folder, $"{id.Index}-{id.Sweep}");
             var version = ReadEntry(file)?.MetricsVersion ?? MetricNames.Version;
-            File.WriteAllText(
-                $"{file}.next",
-                JsonSerializer.Serialize(new Entry(TrialFile.Write(trial), version, took))
-            );
-            File.Move($"{file}.next", file, overwrite: true);
+            AtomicFile.Write(file, JsonSerializer.Serialize(new Entry(TrialFile.Write(trial), version, took)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
