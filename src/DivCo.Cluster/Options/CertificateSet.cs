@@ -23,18 +23,14 @@ internal sealed record CertificateSet(PeerTrust Trust, X509Certificate2 Own, X50
         );
 
         // Report a certificate that other servers would reject now. Otherwise connections would fail later without a clear reason.
-        if (read is not null && own is not null)
+        if (
+            read is not null
+            && own is not null
+            && (trust.Validate(own, PeerTrust.ServerPurpose, now) ?? trust.Validate(own, PeerTrust.ClientPurpose, now))
+                is { } refusal
+        )
         {
-            foreach (var purpose in (Oid[])[PeerTrust.ServerPurpose, PeerTrust.ClientPurpose])
-            {
-                if (
-                    trust.Validate(own, purpose, now) is { } refusal
-                    && !errors.Any(error => error.StartsWith(files.Certificate, StringComparison.Ordinal))
-                )
-                {
-                    errors.Add($"{files.Certificate}: other servers would reject this certificate: {refusal}");
-                }
-            }
+            errors.Add($"{files.Certificate}: other servers would reject this certificate: {refusal}");
         }
 
         if (

@@ -18,27 +18,16 @@ internal sealed class SiloHealth(
         CancellationToken cancellationToken = default
     )
     {
-        if (lifetime.ApplicationStopping.IsCancellationRequested)
+        var timeout = DevicePoolGrain.RenewalTimeout;
+        var problem = members.CurrentStatus switch
         {
-            return Task.FromResult(HealthCheckResult.Unhealthy("this silo is shutting down"));
-        }
-
-        if (members.CurrentStatus != SiloStatus.Active)
-        {
-            return Task.FromResult(
-                HealthCheckResult.Unhealthy(
-                    $"this silo isn't an active member of the cluster; its status is {members.CurrentStatus}"
-                )
-            );
-        }
-
-        return Task.FromResult(
-            announcer.LastAnnouncement is { } lastSeen && time.GetElapsedTime(lastSeen) < DevicePoolGrain.RenewalTimeout
-                ? HealthCheckResult.Healthy()
-                : HealthCheckResult.Unhealthy(
-                    $"this silo hasn't reached the cluster's device pool for {DevicePoolGrain.RenewalTimeout.TotalSeconds} s"
-                )
-        );
+            _ when lifetime.ApplicationStopping.IsCancellationRequested => "this silo is shutting down",
+            not SiloStatus.Active and var status =>
+                $"this silo isn't an active member of the cluster; its status is {status}",
+            _ when announcer.LastAnnouncement is { } lastSeen && time.GetElapsedTime(lastSeen) < timeout => null,
+            _ => $"this silo hasn't reached the cluster's device pool for {timeout.TotalSeconds} s",
+        };
+        return Task.FromResult(problem is null ? HealthCheckResult.Healthy() : HealthCheckResult.Unhealthy(problem));
     }
 }
 

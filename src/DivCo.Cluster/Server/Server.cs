@@ -87,7 +87,16 @@ internal static class Server
         var key = await LoadKey(options, records);
         await using var app = Build(options, certificates, key, records);
         earlyStop.Dispose();
-        await Start(app, cancellation);
+        try
+        {
+            await app.StartAsync(cancellation);
+        }
+        catch
+        {
+            await FailedStart.MarkDead(app.Services, app.Logger);
+            throw;
+        }
+
         if (options.Role != ServerRole.Gateway)
         {
             await app.Services.GetRequiredService<DeviceAnnouncer>().Announced.WaitAsync(_joinTimeout, cancellation);
@@ -125,20 +134,6 @@ internal static class Server
             ),
             _ => new(ClusterKey.CreateToken()),
         };
-
-    /// <summary>Starts the server. If the start fails, marks the server as dead in the membership table.</summary>
-    private static async Task Start(WebApplication app, CancellationToken cancellation)
-    {
-        try
-        {
-            await app.StartAsync(cancellation);
-        }
-        catch
-        {
-            await FailedStart.MarkDead(app.Services, app.Logger);
-            throw;
-        }
-    }
 
     /// <summary>
     /// Checks that the cluster has this gateway's version. If the cluster doesn't answer yet, the readiness check compares the versions later.

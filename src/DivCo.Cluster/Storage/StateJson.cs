@@ -100,7 +100,7 @@ public sealed class AddTrialsRequestConverter() : MessageConverter<AddTrialsRequ
 public sealed class DeleteTrialsRequestConverter() : MessageConverter<DeleteTrialsRequest>(DeleteTrialsRequest.Parser);
 
 [RegisterConverter]
-public sealed class LimitsConverter() : MessageConverter<Limits>(Limits.Parser);
+public sealed class ExtendRequestConverter() : MessageConverter<ExtendRequest>(ExtendRequest.Parser);
 
 [RegisterConverter]
 public sealed class CheckpointConverter() : MessageConverter<Checkpoint>(Checkpoint.Parser);

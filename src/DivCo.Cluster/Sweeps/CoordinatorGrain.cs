@@ -141,8 +141,13 @@ internal sealed class CoordinatorGrain(
         return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, fresh, needsRepair));
     }
 
-    public Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits, int? priority) =>
-        Change(null, state => SweepExtension.Extend(state, spec, moreTrials, limits, priority));
+    public Task<SweepChange> Extend(ExtendRequest request)
+    {
+        int? priority = request.HasPriority ? request.Priority : null;
+        return Change(null, state =>
+            SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority)
+        );
+    }
 
     public async Task<SweepChange> Add(AddTrialsRequest request)
     {

@@ -55,11 +55,8 @@ public interface ICoordinatorGrain : ISweepReports
     Task<SweepChange> DeleteTrials(DeleteTrialsRequest request);
 
     /// <summary>Continues the sweep with a changed spec.</summary>
-    /// <param name="spec">A complete and valid spec. Null to keep the current one.</param>
-    /// <param name="moreTrials">Number of trials to add to limits.max_trials.</param>
-    /// <param name="limits">The limits to change. Null to keep all limits.</param>
-    /// <param name="priority">New value of resources.priority. Null to keep the current one.</param>
-    Task<SweepChange> Extend(SweepSpec? spec, int moreTrials, Limits? limits = null, int? priority = null);
+    /// <param name="request">Its spec, if it has one, must be complete and valid.</param>
+    Task<SweepChange> Extend(ExtendRequest request);
 
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
     Task<SweepChange> Add(AddTrialsRequest request);

@@ -21,7 +21,6 @@ internal sealed class TrialEnvironment(
     private readonly WorkerRoster _workers = new(grains, silos, time);
     private readonly CheckpointScan _scan = new(foldersOf(id), time);
     private readonly string _trial = id.ToString();
-    private Dictionary<string, ReceivedReport> _reports = [];
     private LeaseExtension? _extension;
     private Lease? _seen;
 
@@ -81,7 +80,7 @@ internal sealed class TrialEnvironment(
 
         if (!ReferenceEquals(_seen, state.Lease))
         {
-            _reports = await _workers.Poll(_trial, state);
+            await _workers.Poll(_trial, state);
             _seen = state.Lease;
         }
 
@@ -129,8 +128,7 @@ internal sealed class TrialEnvironment(
             await Pool.Shrink(_trial, lease!.Token, [.. decision.Dismiss.Select(device => device.Id)]);
         }
 
-        return decision.Commands.Count > 0
-            && await _workers.SendCommands(_trial, decision.State, decision.Commands, _reports);
+        return decision.Commands.Count > 0 && await _workers.SendCommands(_trial, decision.State, decision.Commands);
     }
 
     private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)
@@ -140,6 +138,6 @@ internal sealed class TrialEnvironment(
             .Lost.Concat(lease.Devices.Where(device => !silos.Contains(device.Silo)).Select(device => device.Id))
             .ToHashSet();
         var durable = resume?.ToSource(state.Order!) ?? QuorumSource.Beginning; // only used while members are chosen
-        return new QuorumView(lease.Devices, lost, _reports, durable, state.Order!.Stop, time.GetUtcNow());
+        return new QuorumView(lease.Devices, lost, _workers.Reports, durable, state.Order!.Stop, time.GetUtcNow());
     }
 }

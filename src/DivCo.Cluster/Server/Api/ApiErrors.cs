@@ -18,6 +18,9 @@ internal static class ApiErrors
         call.Response.Headers["grpc-message"] = Uri.EscapeDataString(reason);
     }
 
+    public static RpcException Refused(string reason) =>
+        new(new Grpc.Core.Status(StatusCode.FailedPrecondition, reason));
+
     public static RpcException NotFound(string id) =>
         new(
             new Grpc.Core.Status(StatusCode.NotFound, $"there is no sweep or trial '{id}'; divco list shows the sweeps")

@@ -56,7 +56,7 @@ internal sealed class SweepAdmission(
         }
         catch (DatasetException e)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message));
+            throw ApiErrors.Refused(e.Message);
         }
     }
 

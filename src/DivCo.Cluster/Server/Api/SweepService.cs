@@ -55,7 +55,7 @@ internal sealed class SweepService(
             await GetForChange(id, context); // only those who may change a sweep may say where its images are
         }
 
-        await SavePlaces(id, spec);
+        await GetCoordinator(id).SavePlaces(spec);
         return await Get(id);
     }
 
@@ -125,24 +125,21 @@ internal sealed class SweepService(
             context
         );
 
-    public override Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
-        Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial));
+    public override async Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
+        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial))).Sweep!;
 
-    public override Task<Sweep> Resume(ResumeRequest request, ServerCallContext context) =>
-        Change(request.Id, context, (coordinator, trial) =>
+    public override async Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
+    {
+        var change = await Change(request.Id, context, (coordinator, trial) =>
             coordinator.Resume(trial, Traces.Current, request.Inexact, request.Fresh)
         );
+        return change.Sweep!;
+    }
 
     public override async Task<DeleteSweepResponse> Delete(DeleteSweepRequest request, ServerCallContext context)
     {
-        var response = new DeleteSweepResponse();
-        await Change(RequireValidId(request.Id), context, async (coordinator, _) =>
-        {
-            var change = await coordinator.Delete();
-            response.KeptFiles.AddRange(change.KeptFiles.Take(100));
-            return change;
-        });
-        return response;
+        var change = await Change(RequireValidId(request.Id), context, (coordinator, _) => coordinator.Delete());
+        return new DeleteSweepResponse { KeptFiles = { change.KeptFiles.Take(100) } };
     }
 
     public override async Task<DeleteTrialsResponse> DeleteTrials(
@@ -157,11 +154,10 @@ internal sealed class SweepService(
             ]);
         }
 
-        SweepChange? change = null;
-        await Change(RequireValidId(request.Id), context, async (coordinator, _) =>
-            change = await coordinator.DeleteTrials(request)
+        var change = await Change(RequireValidId(request.Id), context, (coordinator, _) =>
+            coordinator.DeleteTrials(request)
         );
-        return new DeleteTrialsResponse { Bytes = change!.Bytes, KeptFiles = { change.KeptFiles } };
+        return new DeleteTrialsResponse { Bytes = change.Bytes, KeptFiles = { change.KeptFiles } };
     }
 
     public override async Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
@@ -177,15 +173,9 @@ internal sealed class SweepService(
         var sweep = await GetForChange(RequireValidId(request.Id), context);
         await (spec is null ? Task.CompletedTask : _sources.SetOrigin(sweep.Id, spec));
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
-        await SavePlaces(sweep.Id, spec ?? sweep.Spec);
-        return await Change(sweep.Id, context, (coordinator, _) =>
-            coordinator.Extend(
-                spec is null ? null : known,
-                request.MoreTrials,
-                request.Limits,
-                request.HasPriority ? request.Priority : null
-            )
-        );
+        await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
+        request.Spec = spec is null ? null : known;
+        return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Extend(request))).Sweep!;
     }
 
     public override async Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
@@ -203,13 +193,13 @@ internal sealed class SweepService(
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
         var known = await _admission.Check(sweep.Id, spec, sweep, context);
-        await SavePlaces(sweep.Id, spec);
+        await GetCoordinator(sweep.Id).SavePlaces(spec);
         if (!known.Equals(spec))
         {
             request.Parameters[DatasetFields.Path] = known.Parameters[DatasetFields.Path].Values[0];
         }
 
-        return await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request));
+        return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request))).Sweep!;
     }
 
     public override Task Logs(
@@ -263,7 +253,7 @@ internal sealed class SweepService(
     }
 
     /// <summary>Changes a sweep if the caller submitted it or is an operator. All changes of existing sweeps go through this method.</summary>
-    private async Task<Sweep> Change(
+    private async Task<SweepChange> Change(
         string id,
         ServerCallContext context,
         Func<ICoordinatorGrain, int?, Task<SweepChange>> change
@@ -274,9 +264,12 @@ internal sealed class SweepService(
             : (RequireValidId(id), (int?)null);
         await GetForChange(sweep, context);
         var result = await change(GetCoordinator(sweep), trial);
-        return result.Refusal is { } refusal
-            ? throw new RpcException(new Grpc.Core.Status(StatusCode.FailedPrecondition, refusal))
-            : result.Sweep ?? throw ApiErrors.NotFound(id);
+        return result switch
+        {
+            { Refusal: { } refusal } => throw ApiErrors.Refused(refusal),
+            { Sweep: null } => throw ApiErrors.NotFound(id),
+            _ => result,
+        };
     }
 
     /// <summary>Returns a sweep, without its trials, if the caller may change it.</summary>
@@ -288,8 +281,6 @@ internal sealed class SweepService(
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
     }
-
-    private Task SavePlaces(string id, SweepSpec given) => GetCoordinator(id).SavePlaces(given);
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
         await GetCoordinator(id).Get(withTrials) ?? throw ApiErrors.NotFound(id);

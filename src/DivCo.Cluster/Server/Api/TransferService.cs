@@ -27,7 +27,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
         var (name, shown) = (header.Sha256 + Path.GetExtension(header.File), Violation.Shorten(header.File));
         if (!UploadFolder.IsName(name) || header.Size == 0)
         {
-            throw Refused($"'{shown}' needs a size, a SHA-256, and the ending .pt2, .pack or .images");
+            throw ApiErrors.Refused($"'{shown}' needs a size, a SHA-256, and the ending .pt2, .pack or .images");
         }
 
         try
@@ -49,7 +49,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw Refused(
+            throw ApiErrors.Refused(
                 $"this server cannot save {shown}: {e.Message}; it needs room and write access in {uploads.PathOf("")}"
             );
         }
@@ -92,7 +92,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
                         && !await Task.Run(() => IsIntact(file), cancel)
                     )
                     {
-                        throw Refused(
+                        throw ApiErrors.Refused(
                             $"{path} in the cluster's results is damaged; have an operator delete it, and submit the sweep file again to send it anew. 'divco download {id}/N' still fetches a trial's checkpoint"
                         );
                     }
@@ -148,8 +148,6 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
         }
     }
 
-    private static RpcException Refused(string reason) => new(new Status(StatusCode.FailedPrecondition, reason));
-
     private RpcException Busy(string name, FileChunk header)
     {
         var bytes = new FileInfo(uploads.PathOfPart(name, header.Size)) is { Exists: true } part ? part.Length : 0;
@@ -183,7 +181,9 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
             var advice = isPack
                 ? "an operator can raise --upload-gigabytes, or put the images on the cluster"
                 : "make it smaller";
-            throw Refused($"the {ending} file has {header.Size:N0} bytes, but at most {most:N0} are allowed; {advice}");
+            throw ApiErrors.Refused(
+                $"the {ending} file has {header.Size:N0} bytes, but at most {most:N0} are allowed; {advice}"
+            );
         }
 
         try
@@ -199,7 +199,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
 
             if (isList && !UploadedImages.ListPacks(path).All(pack => File.Exists(uploads.PathOf(pack))))
             {
-                throw Refused("a pack of the list is missing; send the packs first");
+                throw ApiErrors.Refused("a pack of the list is missing; send the packs first");
             }
 
             // The test runs in another process, because libtorch aborts if it can't compile the network.
@@ -210,7 +210,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
             )
             {
                 var reasons = problem.Replace("\n", "; also, ", StringComparison.Ordinal);
-                throw Refused($"{Violation.Shorten(header.File)} cannot be trained: {reasons}");
+                throw ApiErrors.Refused($"{Violation.Shorten(header.File)} cannot be trained: {reasons}");
             }
 
             File.Move(path, uploads.PathOf(name), overwrite: true);
@@ -232,7 +232,7 @@ internal sealed class TransferService(IGrainFactory grains, ServerOptions option
 
         if (uploads.FindShortage(options.UploadBytes, reserve) is { } shortage)
         {
-            throw Refused(
+            throw ApiErrors.Refused(
                 $"the cluster has no room: {shortage}; delete sweeps that you no longer need (their uploads stay for {UploadFolder.LeastAge.TotalMinutes} minutes after they were last submitted)"
             );
         }

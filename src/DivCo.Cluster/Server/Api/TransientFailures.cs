@@ -15,7 +15,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
     {
         if (records?.Loss is { } loss)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, loss));
+            throw ApiErrors.Refused(loss);
         }
 
         var isStream = type != MethodType.Unary;
@@ -25,9 +25,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
         }
         catch (Exception e) when (!isStream && Obstacle.FromException(e) is { IsRedis: false } obstacle)
         {
-            throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"the server {obstacle.Text}; try again later", e)
-            );
+            throw ApiErrors.Refused($"the server {obstacle.Text}; try again later");
         }
         catch (Exception e) when (!isStream && FindUnreadableRecord(e) is { } record)
         {
@@ -49,8 +47,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            var reason = $"the server cannot read a file: {e.Message}; try again later";
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, reason, e));
+            throw ApiErrors.Refused($"the server cannot read a file: {e.Message}; try again later");
         }
     }
 

@@ -3,22 +3,14 @@ using DivCo.Protocol;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>The metrics that a trial has reported, stored in metrics.jsonl. Also numbers the trial's changes, see <see cref="Revision"/>.</summary>
-internal sealed class TrialMetrics
+internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time)
 {
-    private readonly TrialId _id;
-    private readonly MetricsFile _file;
-    private readonly TimeProvider _time;
+    private readonly MetricsFile _file = new(path);
     private LatestMetrics _latest = new();
     private uint _truncatedFor;
 
     /// <summary>For each step, the number of metrics that the file has of its checkpoint. Null until it's needed.</summary>
     private Dictionary<int, int>? _checkpoints;
-
-    private TrialMetrics(TrialId id, MetricsFile file, TimeProvider time)
-    {
-        (_id, _file, _time) = (id, file, time);
-        BumpRevision();
-    }
 
     public int Step => _latest.Step;
 
@@ -37,12 +29,13 @@ internal sealed class TrialMetrics
 
     public static async Task<TrialMetrics> Open(TrialId id, string path, TimeProvider time)
     {
-        var journal = new TrialMetrics(id, new MetricsFile(path), time);
+        var journal = new TrialMetrics(id, path, time);
+        journal.BumpRevision();
         journal._latest = await journal._file.ReadLatest();
         return journal;
     }
 
-    public void BumpRevision() => Revision = Math.Max(Revision + 1, _time.GetUtcNow().ToUnixTimeMilliseconds());
+    public void BumpRevision() => Revision = Math.Max(Revision + 1, time.GetUtcNow().ToUnixTimeMilliseconds());
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
     public async Task AddLosses(uint epoch, IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses)
@@ -74,7 +67,7 @@ internal sealed class TrialMetrics
         (_latest, _checkpoints) = (new LatestMetrics(), null);
         foreach (var line in lines)
         {
-            await _file.Append(line with { Trial = $"{_id}", At = line.At ?? _time.GetUtcNow() });
+            await _file.Append(line with { Trial = $"{id}", At = line.At ?? time.GetUtcNow() });
             _latest.Add(line with { At = null });
         }
 
@@ -103,7 +96,7 @@ internal sealed class TrialMetrics
 
     private async Task Add(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics)
     {
-        var line = new MetricsLine($"{_id}", step, epoch, kind, metrics) { At = _time.GetUtcNow() };
+        var line = new MetricsLine($"{id}", step, epoch, kind, metrics) { At = time.GetUtcNow() };
         await _file.Append(line);
         _latest.Add(line);
         BumpRevision();

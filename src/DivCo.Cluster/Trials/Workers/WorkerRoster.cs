@@ -14,8 +14,11 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
     private readonly Dictionary<string, ReceivedReport> _reports = [];
     private readonly Dictionary<Device, Task> _pending = [];
 
-    /// <summary>Requests a report from the worker on each leased device. Returns the latest report of each, by device id.</summary>
-    public async Task<Dictionary<string, ReceivedReport>> Poll(string trialId, TrialState state)
+    /// <summary>The latest report of each worker, by device id.</summary>
+    public IReadOnlyDictionary<string, ReceivedReport> Reports => _reports;
+
+    /// <summary>Requests a report from the worker on each leased device.</summary>
+    public async Task Poll(string trialId, TrialState state)
     {
         var ticket = Ticket(trialId, state);
         await Task.WhenAll(
@@ -23,21 +26,15 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
                 .Lease!.Devices.Where(device => silos.Contains(device.Silo))
                 .Select(device => Send(device, worker => worker.Report(ticket, command: null)))
         );
-        return _reports;
     }
 
     /// <summary>Sends commands. Returns true if a worker reported something new.</summary>
-    public async Task<bool> SendCommands(
-        string trialId,
-        TrialState state,
-        IReadOnlyList<QuorumCommand> commands,
-        IReadOnlyDictionary<string, ReceivedReport> before
-    )
+    public async Task<bool> SendCommands(string trialId, TrialState state, IReadOnlyList<QuorumCommand> commands)
     {
         var reports = commands
             .Select(command => command.Member.Id)
             .Distinct()
-            .ToDictionary(id => id, id => before.GetValueOrDefault(id)?.Report);
+            .ToDictionary(id => id, id => _reports.GetValueOrDefault(id)?.Report);
         var ticket = Ticket(trialId, state);
         await Task.WhenAll(
             commands
