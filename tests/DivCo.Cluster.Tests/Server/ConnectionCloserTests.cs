@@ -1,6 +1,5 @@
 using DivCo.Cluster.Server;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Server;
@@ -13,7 +12,7 @@ public sealed class ConnectionCloserTests
     [InlineData(2)]
     public async Task Open_connections_are_closed_and_logged_if_there_are_any(int count)
     {
-        var (time, log) = (new FakeTimeProvider(), new Lines());
+        var (time, log) = (new FakeTimeProvider(), new LogLines<ConnectionCloser>());
         using var closer = new ConnectionCloser(time, log);
         var serve = closer.Track(async connection =>
         {
@@ -32,23 +31,5 @@ public sealed class ConnectionCloserTests
             count == 0 ? [] : ["Closing connections that are still open 2 s after shutdown began: 2"],
             log.Written
         );
-    }
-
-    private sealed class Lines : ILogger<ConnectionCloser>
-    {
-        public List<string> Written { get; } = [];
-
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(
-            LogLevel logLevel,
-            EventId eventId,
-            TState state,
-            Exception? exception,
-            Func<TState, Exception?, string> formatter
-        ) => Written.Add(formatter(state, exception));
     }
 }

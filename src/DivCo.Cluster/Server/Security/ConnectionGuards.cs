@@ -38,16 +38,20 @@ internal sealed class MalformedRequests(ILogger<MalformedRequests> log) : CallWr
         }
     }
 
-    /// <summary>Treats a client's stream as valid from the start, because its method reports malformed messages. Duplex methods don't.</summary>
-    protected override Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call) =>
-        type == MethodType.DuplexStreaming ? call() : Read(context, call);
-
-    private async Task Read(ServerCallContext context, Func<Task> method)
+    protected override async Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call)
     {
-        context.GetHttpContext().Items[_wasRead] = true;
+        var items = context.GetHttpContext().Items;
+        items[_wasRead] = true;
         try
         {
-            await method();
+            await call();
+        }
+        catch (Exception e)
+            when (type == MethodType.DuplexStreaming && e is IOException or InvalidDataException or RpcException)
+        {
+            // gRPC throws these if a message of the stream is malformed. The gradient exchange reports such messages itself.
+            items.Remove(_wasRead);
+            throw;
         }
         catch (Exception e)
             when (e is not RpcException and not OperationCanceledException
