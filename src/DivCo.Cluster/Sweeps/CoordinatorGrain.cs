@@ -43,11 +43,11 @@ internal sealed class CoordinatorGrain(
 
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        _record = new SweepRecord(Id, journal, options.GetSweepFolder(Id), log, _live.BumpRevision);
+        _record = new SweepRecord(Id, journal, options.GetSweepFolder(Id), time, log, _live.BumpRevision);
         _reader = new SweepReader(Id, _record, _live, options, GrainFactory);
         _removal = new CheckpointCleanup(Id, options, time, log);
         _files = new SweepFiles(Id, options.GetSweepFolder(Id), MlflowClient.FromEnvironment(), time, log);
-        _timer = new SweepTimer(this, Advance);
+        _timer = new SweepTimer(this, Advance, _record.Touch);
         await _record.Open();
         if (Folder.IsBeingDeleted)
         {
@@ -81,7 +81,6 @@ internal sealed class CoordinatorGrain(
         string? source
     )
     {
-        await (_record.IsStale ? _record.Open() : Task.CompletedTask);
         if (_record.IsKnown && State.Spec is not null)
         {
             return State.Spec.Equals(spec)
@@ -120,6 +119,17 @@ internal sealed class CoordinatorGrain(
         var sweep = await _reader.GetSweep(withTrials, changedAfter);
         sweep?.Status.Warning = _files.Warning;
         return sweep;
+    }
+
+    public async Task<bool> IsTrainedElsewhere()
+    {
+        var isElsewhere = await _record.IsTrainedElsewhere();
+        if (!State.IsAtRest())
+        {
+            _timer.Start(); // the record may have caught up with the folder
+        }
+
+        return isElsewhere;
     }
 
     public Task<string> WaitForResults() => _files.WaitForWrite();

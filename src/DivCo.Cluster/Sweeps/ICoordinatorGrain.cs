@@ -7,6 +7,9 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>The grain of one sweep. Its key is the sweep's id. Every operation can be repeated safely.</summary>
 public interface ICoordinatorGrain : ISweepReports
 {
+    /// <summary>Returns true if another cluster on the same results folder trains the sweep. Call this before you submit or change it.</summary>
+    Task<bool> IsTrainedElsewhere();
+
     /// <summary>Saves the sweep and starts it. Submitting the same spec again changes nothing.</summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
     /// <param name="submitter">Name of the caller.</param>

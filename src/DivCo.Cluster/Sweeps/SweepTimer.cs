@@ -4,7 +4,8 @@ namespace DivCo.Cluster.Sweeps;
 /// The timer that wakes a sweep's grain every second while there is something to do.
 /// After a crash, an Orleans reminder activates the grain again on another silo.
 /// </summary>
-internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
+/// <param name="onBeat">Called every second too, but even while the grain waits for something else.</param>
+internal sealed class SweepTimer(Grain grain, Func<Task> onWake, Func<Task> onBeat)
 {
     private const string Reminder = "advance";
 
@@ -14,17 +15,18 @@ internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     private IGrainTimer? _timer;
+    private IGrainTimer? _heartbeat;
     private IGrainReminder? _reminder;
 
     /// <summary>Registers the reminder, unless this activation has done so already.</summary>
     public async Task RegisterReminder() =>
         _reminder ??= await grain.RegisterOrUpdateReminder(Reminder, _afterCrash, _afterCrash);
 
-    public void Start() =>
-        _timer ??= grain.RegisterGrainTimer(
-            _ => onWake(),
-            new GrainTimerCreationOptions(TimeSpan.Zero, _period) { KeepAlive = true }
-        );
+    public void Start()
+    {
+        _timer ??= grain.RegisterGrainTimer(onWake, new(TimeSpan.Zero, _period) { KeepAlive = true });
+        _heartbeat ??= grain.RegisterGrainTimer(onBeat, new(_period, _period) { Interleave = true });
+    }
 
     /// <summary>
     /// Wakes the grain as soon as it has finished its current work. Several calls
@@ -36,7 +38,8 @@ internal sealed class SweepTimer(Grain grain, Func<Task> onWake)
     public async Task Stop()
     {
         _timer?.Dispose();
-        (_timer, _reminder) = (null, null);
+        _heartbeat?.Dispose();
+        (_timer, _heartbeat, _reminder) = (null, null, null);
         if (await grain.GetReminder(Reminder) is { } reminder)
         {
             await grain.UnregisterReminder(reminder);

@@ -73,6 +73,41 @@ public sealed class DecisionFileTests : IDisposable
         Assert.Equal((SweepPhase.Succeeded, 12), (found.State.Phase, found.State.Trials.Count));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_sweep_is_left_to_the_cluster_that_trains_it_until_that_is_gone(bool hasOldRecord)
+    {
+        var first = await Open("first");
+        await first.Write(Begin("random", stopsEarly: false));
+        await (hasOldRecord ? (await Open("second")).Write(first.State) : Task.CompletedTask);
+        await Run(first, turns: 5);
+        var written = await File.ReadAllTextAsync(Decisions, Cancellation);
+
+        var isAlive = true;
+        var second = await Open("second", meanwhile: () => isAlive ? first.Touch() : Task.CompletedTask);
+        await second.CompleteCopy();
+        Assert.True(await second.IsTrainedElsewhere());
+        Assert.False(await first.IsTrainedElsewhere());
+        Assert.True(second.State.IsAtRest());
+        Assert.Equal(written, await File.ReadAllTextAsync(Decisions, Cancellation));
+
+        isAlive = false;
+        Assert.False(await second.IsTrainedElsewhere());
+    }
+
+    [Fact]
+    public async Task An_ended_sweep_that_another_cluster_has_resumed_is_left_to_it()
+    {
+        SweepRecord? second = null;
+        var first = await Open("first", meanwhile: () => second!.Touch());
+        await first.Write(SweepControl.Interrupt(Begin("random", stopsEarly: false)));
+        second = await Open("second");
+        Assert.False(await second.IsTrainedElsewhere());
+        await second.Write(SweepControl.Resume(second.State, null));
+        Assert.True(await first.IsTrainedElsewhere());
+    }
+
     [Fact]
     public async Task An_old_record_catches_up_with_the_folder_and_keeps_that()
     {
@@ -222,6 +257,6 @@ public sealed class DecisionFileTests : IDisposable
         );
 
     /// <param name="cluster">Each name has its own journal. All share the sweep's folder.</param>
-    private Task<SweepRecord> Open(string cluster) =>
-        Records.Open(Records.Journal(Path.Combine(_folder.Path, cluster)), Results);
+    private Task<SweepRecord> Open(string cluster, Func<Task>? meanwhile = null) =>
+        Records.Open(Records.Journal(Path.Combine(_folder.Path, cluster)), Results, meanwhile: meanwhile);
 }

@@ -10,13 +10,38 @@ internal static class Records
     public static FolderJournal Journal(string folder) => new(new FolderStore(folder));
 
     /// <param name="folder">The sweep's folder.</param>
-    public static async Task<SweepRecord> Open(IJournal journal, string folder, LiveTrials? live = null)
+    /// <param name="meanwhile">Runs instead of each wait of the record.</param>
+    public static async Task<SweepRecord> Open(
+        IJournal journal,
+        string folder,
+        LiveTrials? live = null,
+        Func<Task>? meanwhile = null
+    )
     {
         Directory.CreateDirectory(folder);
-        var record = new SweepRecord("s", journal, folder, NullLogger.Instance, (turn, trials) =>
-            live?.BumpRevision(turn, trials)
+        var record = new SweepRecord(
+            "s",
+            journal,
+            folder,
+            new TimeWithoutWaits(meanwhile),
+            NullLogger.Instance,
+            (turn, trials) => live?.BumpRevision(turn, trials)
         );
         await record.Open();
         return record;
+    }
+
+    private sealed class TimeWithoutWaits(Func<Task>? meanwhile) : TimeProvider
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            return base.CreateTimer(_ => _ = Fire(), null, TimeSpan.Zero, period);
+
+            async Task Fire()
+            {
+                await (meanwhile?.Invoke() ?? Task.CompletedTask);
+                callback(state);
+            }
+        }
     }
 }

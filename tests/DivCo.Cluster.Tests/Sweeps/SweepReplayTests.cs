@@ -36,7 +36,7 @@ public sealed class SweepReplayTests : IDisposable
         await record.Write(state);
         for (var turn = 1; !state.Phase.HasEnded(); turn++)
         {
-            var read = new DecisionFile(results, NullLogger.Instance).ReadAfter(0)!.Value.State;
+            var read = new DecisionFile(results, TimeProvider.System, NullLogger.Instance).ReadAfter(0)!.Value.State;
             state = Decide(state, turn);
             Assert.Equal(Format(state), Format(Decide(read, turn)));
             await record.Write(Decide(record.State, turn));

@@ -61,6 +61,36 @@ public sealed class LostRecordsTests
         Assert.All(await sweep.ListCheckpoints(), checkpoint => Assert.True(checkpoint.Epoch > 1, $"{checkpoint}"));
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_second_cluster_changes_a_sweep_only_after_the_one_that_trains_it_is_gone()
+    {
+        await using var scenario = new Scenario { ServersFindRecords = true };
+        var first = await scenario.Server(
+            "first",
+            options: ["--data", "first", "--devices", "sim:2", "--sim-step", "600s"]
+        );
+        var second = await scenario.Server("second", options: ["--data", "second", "--devices", "sim:2"]);
+        var sweep = await scenario.Submit(Specs.Tiny(), "--id", "going");
+        var file = scenario.Write("going.yaml", Specs.Tiny());
+        string[][] commands =
+        [
+            ["resume", "going"],
+            ["delete", "going", "--yes"],
+            ["submit", file, "--id", "going"],
+        ];
+        foreach (var command in commands)
+        {
+            var refused = await scenario.Run([.. command, "--server", $"{second.Address}"]);
+            Assert.NotEqual(0, refused.ExitCode);
+            Assert.Mentions(refused.Errors, "going", scenario.Results);
+        }
+
+        await first.Kill();
+        await sweep.Resume();
+        await sweep.WaitForSuccess();
+    }
+
     /// <summary>Returns the SHA-256 hashes of spec.yaml and of all files of the trials except logs, by path.</summary>
     private static Dictionary<string, string> Files(Scenario scenario) =>
         Directory

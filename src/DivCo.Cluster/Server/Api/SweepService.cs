@@ -37,6 +37,7 @@ internal sealed class SweepService(
         var source = await _sources.SetOrigin(id, spec);
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
+        await RefuseIfTrainedElsewhere(id);
         if (
             await GetCoordinator(id).Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team, source) is
             { } reason
@@ -275,11 +276,22 @@ internal sealed class SweepService(
     /// <summary>Returns a sweep, without its trials, if the caller may change it.</summary>
     private async Task<Sweep> GetForChange(string id, ServerCallContext context)
     {
+        await RefuseIfTrainedElsewhere(id);
         var sweep = await Get(id, withTrials: false);
         var submitter = sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : null;
         return AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), id, submitter) is { } denial
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
+    }
+
+    private async Task RefuseIfTrainedElsewhere(string id)
+    {
+        if (await GetCoordinator(id).IsTrainedElsewhere())
+        {
+            throw ApiErrors.Refused(
+                $"another cluster is training {id} in {options.Results}; use that cluster, or stop the sweep there first"
+            );
+        }
     }
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>

@@ -7,9 +7,12 @@ namespace DivCo.Cluster.Sweeps;
 /// The file decisions.jsonl in a sweep's results folder: a copy of the sweep's journal, for the case that the journal is lost or
 /// restored from an old backup. It begins with a snapshot, and then has a line for each turn. See <see cref="SweepRecord"/>.
 /// </summary>
-internal sealed class DecisionFile(string folder, ILogger log)
+internal sealed class DecisionFile(string folder, TimeProvider time, ILogger log)
 {
     public const string Name = "decisions.jsonl";
+
+    /// <summary>Seconds without a <see cref="Touch"/> after which nobody counts as the sweep's coordinator.</summary>
+    private const int SilentSeconds = 5;
 
     private readonly string _path = Path.Combine(folder, Name);
 
@@ -23,6 +26,27 @@ internal sealed class DecisionFile(string folder, ILogger log)
 
     /// <summary>True if the file is missing, or somebody else has written it since this object last used it.</summary>
     public bool HasChanged => new FileInfo(_path) is not { Exists: true } file || file.Length != _length;
+
+    /// <summary>Shows other clusters that this one trains the sweep. Call it every second. Locks wouldn't work on every shared file system.</summary>
+    public Task Touch() => Task.Run(() => File.SetLastWriteTimeUtc(_path, time.GetUtcNow().UtcDateTime));
+
+    /// <summary>Watches the file for a few seconds, and returns true as soon as somebody touches it. The clocks of machines needn't agree.</summary>
+    public async Task<bool> IsInUse()
+    {
+        var first = ReadTime();
+        for (var second = 0; second < SilentSeconds && ReadTime() == first; second++)
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1), time);
+        }
+
+        return ReadTime() != first;
+
+        DateTime ReadTime()
+        {
+            using var file = File.OpenHandle(_path, share: FileShare.ReadWrite); // makes NFS fetch the time again
+            return File.GetLastWriteTimeUtc(file);
+        }
+    }
 
     /// <summary>Reads the sweep and its last turn. Null if the file is missing or damaged, or has no turn after <paramref name="turn"/>.</summary>
     public (long Turn, CoordinatorState State)? ReadAfter(long turn)

@@ -15,6 +15,7 @@ internal sealed class SweepRecord(
     string id,
     IJournal journal,
     string folder,
+    TimeProvider time,
     ILogger log,
     Action<long, IEnumerable<int>> written
 )
@@ -26,7 +27,7 @@ internal sealed class SweepRecord(
     private const int MaxBatches = 500,
         TrialsPerExtraBatch = 20;
 
-    private readonly DecisionFile _copy = new(folder, log);
+    private readonly DecisionFile _copy = new(folder, time, log);
     private readonly string _name = $"decisions/{id}";
     private long _firstBatch,
         _lastBatch,
@@ -35,13 +36,19 @@ internal sealed class SweepRecord(
     /// <summary>True if <see cref="State"/> comes from the sweep's folder, and the journal doesn't have it yet.</summary>
     private bool _isFromFolder;
 
+    /// <summary>True if the folder says that the sweep is running, and another cluster may be the one that trains it.</summary>
+    private bool _mayRunElsewhere;
+
     public CoordinatorState State { get; private set; } = new();
 
     /// <summary>True if the cluster has a record of this sweep, even if the sweep was deleted.</summary>
     public bool IsKnown => _lastBatch > 0;
 
-    /// <summary>True if the cluster has no record of this sweep, and its folder may have changed since it was read.</summary>
-    public bool IsStale => !IsKnown && _copy.HasChanged;
+    /// <summary>True if this cluster only shows the sweep, and its folder may have changed since it was read.</summary>
+    public bool IsStale => IsOnlyShown && _copy.HasChanged;
+
+    /// <summary>True if the sweep has no record here, or another cluster trains it. It's then shown as stopped, and nothing is written.</summary>
+    private bool IsOnlyShown => !IsKnown || _mayRunElsewhere;
 
     /// <summary>
     /// Loads the stored state, or that in the sweep's folder if it's newer. If the sweep is running, also writes a batch without
@@ -59,12 +66,14 @@ internal sealed class SweepRecord(
         (_turn, State, _isFromFolder) = IsKnown
             ? (batches[^1].Turn, SweepBatch.Combine(batches), false)
             : (0, new CoordinatorState(), false);
-        if (!State.IsDeleted && await Task.Run(ReadNewerCopy) is { } newer)
+        var newer = State.IsDeleted ? null : await Task.Run(() => _copy.ReadAfter(_turn));
+        _mayRunElsewhere = newer?.State.Phase.HasEnded() == false && (!IsKnown || await IsUsedByAnotherCluster());
+        if (newer is var (turn, state))
         {
-            (_turn, State, _isFromFolder) = (newer.Turn, newer.State, true);
+            (_turn, State, _isFromFolder) = (turn, await Task.Run(() => Adopt(state)), true);
         }
 
-        if (!IsKnown || (State.Phase.HasEnded() && !_isFromFolder) || !await TakeOver())
+        if (IsOnlyShown || (State.Phase.HasEnded() && !_isFromFolder) || !await TakeOver())
         {
             written(_turn, []);
         }
@@ -81,7 +90,7 @@ internal sealed class SweepRecord(
         var head = ReferenceEquals(next.Spec, stored.Spec) ? next with { Spec = null } : next;
         var batch = SweepBatch.Create(_turn + 1, head, changed.Select(index => next.Trials[index])).ToJson();
         await Append(batch);
-        (_turn, _isFromFolder) = (_turn + 1, false);
+        (_turn, _isFromFolder, _mayRunElsewhere) = (_turn + 1, false, false);
         await WriteCopy(next, batch);
         State = next with { Trials = TrialList.From(next.Trials) };
         written(_turn, changed);
@@ -96,24 +105,33 @@ internal sealed class SweepRecord(
     public Task CompleteCopy() => WriteCopy(State, batch: null);
 
     /// <summary>
-    /// Returns the sweep in the folder, if that has later turns than the journal. A sweep without any record is
-    /// only shown, as stopped: another cluster may be training it, and only a user can know that.
+    /// Catches up with the folder, and returns true if another cluster trains the sweep now. Users must not change it here then.
+    /// Takes a few seconds if the folder's sweep is running, but its cluster is gone.
     /// </summary>
-    private (long Turn, CoordinatorState State)? ReadNewerCopy()
+    public async Task<bool> IsTrainedElsewhere()
     {
-        if (_copy.ReadAfter(_turn) is not var (turn, state))
-        {
-            return null;
-        }
+        await (State.IsAtRest() && _copy.HasChanged ? Open() : Task.CompletedTask);
+        return _mayRunElsewhere = _mayRunElsewhere && await _copy.IsInUse();
+    }
 
-        if (IsKnown)
+    /// <summary>Touches the copy, see <see cref="DecisionFile.Touch"/>. Ignores errors: trials report problems of the file system.</summary>
+    public async Task Touch() => await _copy.Touch().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    /// <summary>Checks who wrote the newer copy. A second coordinator in this cluster would have written the journal first.</summary>
+    private async Task<bool> IsUsedByAnotherCluster() =>
+        !await journal.Read(_name, _lastBatch).AnyAsync() && await _copy.IsInUse();
+
+    /// <summary>Returns the state to use for a sweep whose folder has later turns than the journal.</summary>
+    private CoordinatorState Adopt(CoordinatorState state)
+    {
+        if (!IsOnlyShown)
         {
             log.LogWarning("{Sweep}: its record was older than its results folder; continuing from the folder", id);
-            return (turn, state);
+            return state;
         }
 
         var deleted = Enumerable.Range(0, state.Trials.Count).Where(new SweepFolder(folder).IsDeleted);
-        return (turn, SweepControl.MarkDeleted(SweepControl.Interrupt(state), deleted));
+        return SweepControl.MarkDeleted(SweepControl.Interrupt(state), deleted);
     }
 
     /// <returns>False if the disk or Redis is unavailable. The sweep can still be read, and its next decision tries again to write.</returns>
@@ -159,7 +177,7 @@ internal sealed class SweepRecord(
     }
 
     private Task WriteCopy(CoordinatorState state, byte[]? batch) =>
-        IsKnown && !state.IsDeleted
+        !IsOnlyShown && !state.IsDeleted
             ? Task.Run(() => _copy.Write(batch, SweepBatch.CreateSnapshot(_turn, state)))
             : Task.CompletedTask;
 }
