@@ -15,7 +15,7 @@ public static class ResultsJson
     private static readonly JsonParser _parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
 
     /// <summary>Fields that hold a number, or a map from names to numbers.</summary>
-    private static readonly string[] _numbers = ["metrics", "evidence", "values", "value", "best_value"];
+    private static readonly string[] _numbers = ["metrics", "values", "value", "best_value"];
 
     /// <summary>Writes a message on one line.</summary>
     public static string Write(IMessage message) =>

@@ -38,7 +38,6 @@ public sealed class CollapseTests
         var found = Taken(Figures(100, 1e-7), Figures(150, 1e-7), Figures(200, 2e-7)).Found!;
         Assert.Equal(200, found.Step);
         Assert.Mentions(found.Reason, "mode collapse", "variance 2e-7");
-        Assert.Equal(2e-7, found.Evidence["sample_variance"]);
     }
 
     /// <summary>pix2pix generates one image for each input.</summary>

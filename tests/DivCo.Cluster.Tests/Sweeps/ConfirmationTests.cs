@@ -9,7 +9,7 @@ public sealed class ConfirmationTests
 {
     private static readonly CollapseWatch _collapsed = new()
     {
-        Found = new CollapseFinding(20, "the images of a condition are one image", []),
+        Found = new CollapseFinding(20, "the images of a condition are one image"),
     };
 
     [Fact]

@@ -21,7 +21,7 @@ public sealed class TrialRankingTests
             },
             Trial(2, 0.1) with
             {
-                Collapse = new CollapseWatch { Found = new CollapseFinding(100, "loss_d is no number any more", []) },
+                Collapse = new CollapseWatch { Found = new CollapseFinding(100, "loss_d is no number any more") },
             },
             Trial(3, double.NaN),
             Trial(4, 0.4)

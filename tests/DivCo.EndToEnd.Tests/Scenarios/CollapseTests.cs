@@ -18,7 +18,6 @@ public sealed class CollapseTests
         Assert.Equal((250, null), (healthy.Step, healthy.Collapse));
         Assert.InRange(collapsed.Collapse.Step, 100, 400); // the exact step depends on rounding errors, which differ between processors
         Assert.Mentions(collapsed.Reason, $"step {collapsed.Collapse.Step}", "discriminator", "won");
-        Assert.InRange(collapsed.Collapse.Evidence["loss_d"], 0, 0.001);
 
         var shown = await scenario.Run("get", $"{sweep.Id}/0", "--output", "json");
         Assert.Mentions(shown.Output, "discriminator", "won");

@@ -1,5 +1,4 @@
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
@@ -46,7 +45,7 @@ public sealed record CollapseWatch
             ? this
             : this with
             {
-                Found = new CollapseFinding(report.Step, CollapseRule.DescribeNotFinite(broken), Evidence()),
+                Found = new CollapseFinding(report.Step, CollapseRule.DescribeNotFinite(broken)),
             };
     }
 
@@ -61,37 +60,11 @@ public sealed record CollapseWatch
         return CollapseRule.FindCollapse(watch, task) is { } reason
             ? watch with
             {
-                Found = new CollapseFinding(metricValues.Step, reason, watch.Evidence()),
+                Found = new CollapseFinding(metricValues.Step, reason),
             }
             : watch;
     }
-
-    private Dictionary<string, double> Evidence()
-    {
-        var last = Window.Count > 0 ? Window[^1] : new CollapseMetrics(0, null, null, null, null);
-        var evidence = new Dictionary<string, double>
-        {
-            ["best_sample_variance"] = BestVariance,
-            ["best_contrastive_margin"] = BestMargin,
-        };
-        foreach (
-            var (name, value) in ((string, double?)[])
-                [
-                    (MetricNames.SampleVariance, last.Variance),
-                    (MetricNames.LossD, last.LossD),
-                    ("contrastive_margin", last.Margin),
-                ]
-        )
-        {
-            if (value is { } known)
-            {
-                evidence[name] = known;
-            }
-        }
-
-        return evidence;
-    }
 }
 
-/// <summary>A collapse and the metrics that show it.</summary>
-public sealed record CollapseFinding(int Step, string Reason, Dictionary<string, double> Evidence);
+/// <summary>A collapse. Its reason names the metrics that show it.</summary>
+public sealed record CollapseFinding(int Step, string Reason);

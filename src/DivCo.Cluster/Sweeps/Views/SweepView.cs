@@ -110,14 +110,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             Metrics = { trial.Report.Metrics },
             Devices = { trial.Report.Devices },
             Epoch = trial.Report.Epoch,
-            Collapse = trial.Collapse.Found is { } found
-                ? new Protocol.V1.Collapse
-                {
-                    Step = found.Step,
-                    Reason = found.Reason,
-                    Evidence = { found.Evidence },
-                }
-                : null,
+            Collapse = trial.Collapse.Found is { } found ? new() { Step = found.Step, Reason = found.Reason } : null,
             Runs = trial.Run,
             StartedAt = trial.StartedAt?.ToTimestamp(),
             EndedAt = trial.EndedAt?.ToTimestamp(),
