@@ -100,10 +100,10 @@ class Classifier(nn.Module):
 
     SIZE = (32, 32)
 
-    def __init__(self, images, labels, steps=3000):
+    def __init__(self, images, labels, steps=3000, seed=0):
         super().__init__()
         with torch.random.fork_rng(devices=[]):
-            torch.manual_seed(0)
+            torch.manual_seed(seed)
             stages = [(nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU()) for a, b in ((3, 16), (16, 32), (32, 64))]
             self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
             network = nn.Sequential(self.layers, nn.Linear(128, int(labels.max()) + 1)).to(memory_format=torch.channels_last)

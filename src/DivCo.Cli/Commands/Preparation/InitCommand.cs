@@ -143,7 +143,7 @@ internal static class InitCommand
     private static string Purpose(string task) =>
         task switch
         {
-            Tasks.Paired => "learns to generate the second image of each pair from the first",
+            Tasks.Paired => "learns to generate the target of each pair from its input",
             Tasks.Unpaired => "learns to translate images between the two folders",
             _ => "learns to generate new images of each class",
         };

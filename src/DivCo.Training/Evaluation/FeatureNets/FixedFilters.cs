@@ -21,7 +21,6 @@ internal sealed class FixedFilters : IFeatureNet
     private const int Patch = 32;
     private const int PatchesPerSide = 3;
     private const int Zoom = 4; // between two scales
-    private const int Regions = 2; // on each side of the whole image, for which the smallest scale has separate responses
     private const int ThumbnailSide = 8;
     private const int MostThumbnailValues = 512;
     private const double TextureWeight = 8; // relative to the thumbnail
@@ -31,9 +30,12 @@ internal sealed class FixedFilters : IFeatureNet
     private readonly Tensor[] _filters;
     private readonly List<ImageSize> _scales;
     private readonly long _thumbnail;
+    private readonly int _regions;
 
-    public FixedFilters(int channels, ImageSize size, ComputeDevice device)
+    /// <param name="regions">Number of parts of each side of the image, for which the smallest scale has separate responses.</param>
+    public FixedFilters(int channels, ImageSize size, ComputeDevice device, int regions = 2)
     {
+        _regions = regions;
         _filters = [.. _widths.Select((width, i) => Draw(i, i == 0 ? channels : _widths[i - 1], width, device))];
         _scales = [size];
         while (_scales[^1] is { Longer: > Patch } last)
@@ -43,7 +45,7 @@ internal sealed class FixedFilters : IFeatureNet
 
         _thumbnail = Math.Clamp((int)Math.Sqrt(MostThumbnailValues / channels), 1, ThumbnailSide);
         Length =
-            (int)(channels * _thumbnail * _thumbnail) + (_widths.Sum() * (_scales.Count - 1 + (Regions * Regions)));
+            (int)(channels * _thumbnail * _thumbnail) + (_widths.Sum() * (_scales.Count - 1 + (regions * regions)));
     }
 
     public string Name => "fixed filters";
@@ -63,7 +65,7 @@ internal sealed class FixedFilters : IFeatureNet
                 from left in PlacePatches(size.Width)
                 select images.narrow(2, top, Math.Min(Patch, size.Height)).narrow(3, left, Math.Min(Patch, size.Width))
             ).ToList();
-            var responses = Respond(cat(patches, 0), patches.Count == 1 ? Regions : 1);
+            var responses = Respond(cat(patches, 0), patches.Count == 1 ? _regions : 1);
 
             // The root keeps a few strong edges from hiding the fine texture.
             var texture = responses.reshape(patches.Count, images.shape[0], -1).mean([0]).sqrt();

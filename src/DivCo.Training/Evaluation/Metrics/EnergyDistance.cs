@@ -8,8 +8,8 @@ using DivCo.Training.Torch;
 namespace DivCo.Training.Evaluation.Metrics;
 
 /// <summary>
-/// Distance between the samples of a checkpoint and training images, by the features of the <see cref="FixedFilters"/> (energy distance; Székely and
-/// Rizzo, 2013). It needs no test images, and runs on the CPU. If the distance is around 0, samples are as close to real images as real images are to
+/// Distance between the samples of a checkpoint and training images, by the whitened features of the <see cref="FixedFilters"/> (energy distance;
+/// Székely and Rizzo, 2013). It needs no test images, and runs on the CPU. If the distance is around 0, samples are as close to real images as real images are to
 /// each other. If it's above 1, the samples are broken. Samples that are too similar to each other also increase the distance.
 /// </summary>
 /// <remarks>
@@ -26,6 +26,7 @@ internal sealed class EnergyDistance : IDisposable
     private readonly Dataset _training;
     private readonly BatchRunner _runner;
     private readonly FixedFilters _filters;
+    private readonly Whitening _whitening;
     private readonly List<Comparison> _comparisons;
 
     /// <summary>Analyses the training images with which a task's samples will be compared. The same data set always gives the same images.</summary>
@@ -34,13 +35,25 @@ internal sealed class EnergyDistance : IDisposable
     public EnergyDistance(Dataset training, IReadOnlyList<int> conditions, CancellationToken abort)
     {
         (_training, _runner) = (training, new BatchRunner(1, abort));
-        _filters = new FixedFilters(training.Channels, training.ImageSize, ComputeDevice.Cpu);
-        _comparisons = training switch
+
+        // Whitening would give the differences between regions so much weight that slight blur is lost in them.
+        _filters = new FixedFilters(training.Channels, training.ImageSize, ComputeDevice.Cpu, regions: 1);
+        var groups = training switch
         {
             LabelledImages labelled => OfClasses(labelled, conditions),
             ImagePairs pairs => OfPairs(pairs, conditions),
             _ => OfDomains(training, conditions),
         };
+        _whitening = new Whitening(
+            [.. groups.Select(one => one.Kind).Distinct().SelectMany(kind => kind)],
+            _filters.Length
+        );
+        _comparisons =
+        [
+            .. from one in groups
+            let real = _whitening.Apply(one.Real)
+            select new Comparison(one.Rows, real, MeanDistance(real), MeanDistance(_whitening.Apply(one.Kind))),
+        ];
     }
 
     /// <summary>Returns the features of images, [images, F].</summary>
@@ -59,7 +72,7 @@ internal sealed class EnergyDistance : IDisposable
     /// <param name="features">[conditions, 16, F], from <see cref="Describe(float[])"/>.</param>
     public Estimate Compute(float[] features)
     {
-        var samples = features.Chunk(_filters.Length).ToArray();
+        var samples = _whitening.Apply([.. features.Chunk(_filters.Length)]);
         var distances = _comparisons.ConvertAll(comparison => comparison.Measure(samples));
 
         // If all real images are equal, there is no spread to divide by.
@@ -79,33 +92,27 @@ internal sealed class EnergyDistance : IDisposable
     private static double Distance(float[] one, float[] other) => TensorPrimitives.Distance(one, other);
 
     /// <summary>Compares the samples of each class with training images of that class.</summary>
-    private List<Comparison> OfClasses(LabelledImages images, IReadOnlyList<int> conditions) =>
+    private List<Group> OfClasses(LabelledImages images, IReadOnlyList<int> conditions) =>
         [
             .. from row in Enumerable.Range(0, conditions.Count)
             let indices = images.FindImages(conditions[row], least: 10)
             where indices.Length > 0
             let real = Read(new(indices.Length, (index, chw) => images.CopyImage(indices[index], chw)))
-            let spread = MeanDistance(real)
-            select new Comparison([row], real, spread, spread),
+            select new Group([row], real, real),
         ];
 
     /// <summary>
     /// Compares the samples of each input with its target. The result is later divided by the mean distance between targets of different inputs.
     /// </summary>
-    private List<Comparison> OfPairs(ImagePairs pairs, IReadOnlyList<int> conditions)
+    private List<Group> OfPairs(ImagePairs pairs, IReadOnlyList<int> conditions)
     {
         var targets = RealImages.Targets(pairs)[0];
-        var spread = MeanDistance(Read(targets));
-        return
-        [
-            .. conditions.Select(
-                (condition, row) => new Comparison([row], [Describe(targets, [condition])], OwnDistance: 0, spread)
-            ),
-        ];
+        var all = Read(targets);
+        return [.. conditions.Select((condition, row) => new Group([row], [Describe(targets, [condition])], all))];
     }
 
     /// <summary>Compares all translations into a domain with training images of that domain.</summary>
-    private List<Comparison> OfDomains(Dataset domains, IReadOnlyList<int> conditions)
+    private List<Group> OfDomains(Dataset domains, IReadOnlyList<int> conditions)
     {
         var rows = Enumerable.Range(0, conditions.Count).ToLookup(row => RealImages.TargetOf(domains, conditions[row]));
         return
@@ -113,8 +120,7 @@ internal sealed class EnergyDistance : IDisposable
             .. from target in RealImages.Targets(domains).Select((real, number) => (Real: real, Rows: rows[number]))
             where target.Rows.Any()
             let real = Read(target.Real)
-            let spread = MeanDistance(real)
-            select new Comparison([.. target.Rows], real, spread, spread),
+            select new Group([.. target.Rows], real, real),
         ];
     }
 
@@ -127,10 +133,14 @@ internal sealed class EnergyDistance : IDisposable
 
     /// <summary>Samples that are compared with the same real images.</summary>
     /// <param name="Rows">Rows of these samples in the sample picture, which has one row for each condition.</param>
+    /// <param name="Kind">Real images that show how much such images vary.</param>
+    private sealed record Group(int[] Rows, float[][] Real, float[][] Kind);
+
+    /// <summary>A <see cref="Group"/> with whitened features.</summary>
     /// <param name="OwnDistance">
     /// Mean distance between the real images, which is subtracted in the energy distance. 0 if there is only one image.
     /// </param>
-    /// <param name="Spread">Mean distance between real images, by which the energy distance is divided.</param>
+    /// <param name="Spread">Mean distance between the images of the kind, by which the energy distance is divided.</param>
     private sealed record Comparison(int[] Rows, float[][] Real, double OwnDistance, double Spread)
     {
         /// <summary>Returns a function that gives the distance without the samples of one latent.</summary>
