@@ -113,7 +113,7 @@ def run(
     weights = {f"losses.{key}.weight": weight for key, (_, weight) in weighted.items() if weight is not None}
     if twice := weights.keys() & (parameters or {}).keys():
         raise ValueError(f"{', '.join(sorted(twice))}: given in both losses= and parameters=; remove one of them")
-    searched = {path: weight for path, weight in weights.items() if isinstance(weight, (Mapping, list, tuple, range)) or getattr(weight, "ndim", 0)}
+    searched = {path: weight for path, weight in weights.items() if isinstance(weight, (Mapping, list, tuple, range)) or getattr(weight, "ndim", 0) > 0}
     draft = _spec.Draft(source)
     draft.change(_spec.locate(_describe(name, {**(parameters or {}), **searched}, settings), pathlib.Path.cwd()))
     draft.change(_describe_goal(goal, metrics or {}))
