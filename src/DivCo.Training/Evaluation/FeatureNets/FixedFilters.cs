@@ -8,9 +8,9 @@ using static TorchSharp.torch.nn;
 namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
-/// Features that need no training, for images of any size and number of channels. A thumbnail describes the layout and the colours. The texture is
-/// the mean response of three layers of random filters, which ignore constant areas. Random filters suffice to describe textures (Ustyuzhaninov,
-/// Brendel, Gatys and Bethge, ICLR 2017).
+/// Features that need no training, for images of any size and number of channels. A thumbnail describes the layout and the colours, and the saturation how
+/// much the channels differ. The texture is the mean response of three layers of random filters, which ignore constant areas. Random filters suffice to
+/// describe textures (Ustyuzhaninov, Brendel, Gatys and Bethge, ICLR 2017).
 /// </summary>
 /// <remarks>
 /// The filters run at the image's own size, then at a quarter of it, and so on until it fits into a patch of 32 x 32 pixels. At each scale they see at
@@ -24,6 +24,7 @@ internal sealed class FixedFilters : IFeatureNet
     private const int ThumbnailSide = 8;
     private const int MostThumbnailValues = 512;
     private const double TextureWeight = 8; // relative to the thumbnail
+    private const double SaturationWeight = 2;
 
     private static readonly int[] _widths = [16, 16, 16];
 
@@ -44,8 +45,8 @@ internal sealed class FixedFilters : IFeatureNet
         }
 
         _thumbnail = Math.Clamp((int)Math.Sqrt(MostThumbnailValues / channels), 1, ThumbnailSide);
-        Length =
-            (int)(channels * _thumbnail * _thumbnail) + (_widths.Sum() * (_scales.Count - 1 + (regions * regions)));
+        var responses = _widths.Sum() * (_scales.Count - 1 + (regions * regions));
+        Length = (int)(channels * _thumbnail * _thumbnail) + (channels > 1 ? channels : 0) + responses;
     }
 
     public string Name => "fixed filters";
@@ -57,6 +58,12 @@ internal sealed class FixedFilters : IFeatureNet
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         List<Tensor> parts = [Weigh(functional.adaptive_avg_pool2d(images, [_thumbnail, _thumbnail]).flatten(1), 1)];
+        if (images.shape[1] > 1)
+        {
+            // Grey lies in the middle of all colours, so the thumbnails of grey images are close to those of colourful ones.
+            parts.Add(Weigh((images - images.mean([1], keepdim: true)).abs().mean([2, 3]).sqrt(), SaturationWeight));
+        }
+
         foreach (var size in _scales)
         {
             images = size == _scales[0] ? images : functional.adaptive_avg_pool2d(images, [size.Height, size.Width]);

@@ -45,6 +45,24 @@ public sealed class SpoiledImagesTests
     }
 
     [Theory]
+    [InlineData(Photos.Classes)]
+    [InlineData(Photos.Pairs)]
+    public void Photos_without_their_colours(string task)
+    {
+        var photos = new Photos(task, 3, 32, count: 40);
+        using var energy = new EnergyDistance(
+            photos.Training,
+            photos.Conditions,
+            TestContext.Current.CancellationToken
+        );
+        var real = Measure(energy, photos.Training, photos.Conditions, photos.CopyAnswer, image => image);
+        var grey = Measure(energy, photos.Training, photos.Conditions, photos.CopyAnswer, image =>
+            [.. image.Select((_, i) => Enumerable.Range(0, 3).Average(channel => image[(channel * 1024) + (i % 1024)]))]
+        );
+        Assert.True(grey.Value > real.Value + 0.2, $"{grey} {real}");
+    }
+
+    [Theory]
     [InlineData(1, 1, 1)]
     [InlineData(2, 3, 70)]
     [InlineData(200, 8, 8)]
