@@ -23,6 +23,16 @@ public sealed class TrainingSizeTests
     }
 
     [Theory]
+    [InlineData(11.5, true)]
+    [InlineData(TrainingSize.MaxHours, false)]
+    [InlineData(TrainingSize.MaxHours, true)]
+    public void A_long_training_has_a_checkpoint_about_every_hour(double hours, bool onGpu)
+    {
+        var size = TrainingSize.Choose(Tasks.Paired, 1000, 512, 1, hours, onGpu);
+        Assert.InRange(size.CheckpointEvery * size.StepSeconds, 60, 1.05 * 3600);
+    }
+
+    [Theory]
     [InlineData(18, 1, 32, 32)]
     [InlineData(50, 0.5, 96, 48)]
     [InlineData(1080, 16 / 9.0, 256, 456)]

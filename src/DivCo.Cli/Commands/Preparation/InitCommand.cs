@@ -90,7 +90,9 @@ internal static class InitCommand
         // GPUs differ too much in speed for an estimate.
         if (hours is not null || hasGpus)
         {
-            terminal.WriteInfo("measuring the time of a step, for about 20 s");
+            terminal.WriteInfo(
+                "measuring the time of a step: 20 s of training and a checkpoint, which takes minutes for large networks on a CPU"
+            );
             var measured = await PlanCommand.MeasureAsync(
                 SweepDefaults.Apply(sweep.Spec),
                 seconds: 20,

@@ -9,15 +9,18 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
 {
     public const double MaxHours = 1000;
 
-    private const int Checkpoints = 10,
+    private const int MostSteps = 10_000_000,
         LeastSide = 32,
         MostSide = 1024;
 
     /// <summary>Steps between two checkpoints, with two significant digits.</summary>
     public int CheckpointEvery =>
-        (int)Math.Clamp(double.Parse($"{Hours * 3600 / StepSeconds / Checkpoints:G2}"), 1, 1_000_000);
+        (int)Math.Clamp(double.Parse($"{Hours * 3600 / StepSeconds / Checkpoints:G2}"), 1, MostSteps / Checkpoints);
 
     public int Steps => Checkpoints * CheckpointEvery;
+
+    /// <summary>Ten, or one for each hour, so that a crash loses little.</summary>
+    private int Checkpoints => Math.Max(10, (int)Math.Ceiling(Hours));
 
     /// <summary>Narrow networks learn faster with a higher rate. From width 40, it's that of the papers.</summary>
     public double LearningRate => Math.Max(2e-4, 0.008 / Width);
