@@ -61,11 +61,12 @@ internal static class MetricSets
     )
     {
         var images = real.Min(target => target.Features?.Count ?? int.MaxValue);
+        var split = settings.Against == Split.Train ? "training" : "test";
         return MetricNames
             .Evaluated.Where(metric => settings.Wants(metric) && images < EvaluationSettings.MinTestImages(metric))
             .ToDictionary(
                 metric => metric,
-                metric => $"needs {EvaluationSettings.MinTestImages(metric)} test images, found {images}"
+                metric => $"needs {EvaluationSettings.MinTestImages(metric)} {split} images, found {images}"
             );
     }
 

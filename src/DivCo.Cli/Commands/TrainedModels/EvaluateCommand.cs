@@ -129,6 +129,13 @@ internal static class EvaluateCommand
                 terminal.WriteRemark("there are no test images, so the conditions are those of the training images");
                 return training;
             }
+            catch (DatasetException e) when (e.IsWithoutTestImages && !isReal)
+            {
+                throw new DatasetException(
+                    $"{e.Message}\nto compare with the training images instead, add --against {Train}",
+                    e
+                );
+            }
         }
     }
 
@@ -156,13 +163,21 @@ internal static class EvaluateCommand
         ExitCode Compare()
         {
             var images = new LooseImages(Path.GetFullPath(folder));
-            var real = new LooseImages(Path.GetFullPath(against), images.ImageSize);
+            var real = new LooseImages(Path.GetFullPath(against));
+            if (real.ImageSize != images.ImageSize)
+            {
+                terminal.WriteRemark(
+                    $"warning: the images of {against} are resized from {real.ImageSize} to {images.ImageSize} (height x width), the size of those in {folder}. "
+                        + "Metrics are only comparable at one size; smaller images get better values"
+                );
+                real = new LooseImages(Path.GetFullPath(against), images.ImageSize);
+            }
 
             // A thread has a batch of images, and up to three copies of it.
             var batch = 4L * Evaluator.Rows * images.ImageLength * sizeof(float);
             runner = runner with { Threads = (int)Math.Clamp(HostMemory.Bytes / 2 / batch, 1, runner.Threads) };
             var result = Evaluator.Compare(settings, images, real, CacheFolder.Features, device, runner);
-            Write(result, $"{folder} at {images.ImageSize}", against, terminal);
+            Write(result, $"{folder} at {images.ImageSize} (height x width)", against, terminal);
             return ExitCode.Ok;
         }
     }
