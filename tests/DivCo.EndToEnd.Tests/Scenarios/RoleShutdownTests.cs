@@ -49,7 +49,11 @@ public sealed class RoleShutdownTests
         using var http = new HttpClient { Timeout = TimeSpan.FromSeconds(5) };
         Assert.Equal(HttpStatusCode.OK, await Readiness(http, server));
         using var stranger = new RawGrpc(server.Admin);
-        using var halfSaid = await stranger.Open("/grpc.health.v1.Health/Watch", "", [0, 0, 0, 0], new Outcomes());
+
+        // After five seconds, the web server itself closes requests that send less than 240 bytes
+        // a second, and a handover can take that long. Half of a 64 KiB message lasts two minutes.
+        byte[] half = [0, 0, 1, 0, 0, .. new byte[32 * 1024]];
+        using var halfSaid = await stranger.Open("/grpc.health.v1.Health/Watch", "", half, new Outcomes());
 
         // The server reads the frames of a connection in order. So its answer to
         // this request shows that it has already received the unfinished request.
