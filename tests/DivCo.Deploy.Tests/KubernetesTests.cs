@@ -5,6 +5,7 @@ namespace DivCo.Deploy.Tests;
 
 /// <summary>The test on a real Kubernetes. It runs shell commands from a page, so it's written in shell too; see tests/kubernetes.</summary>
 [Trait("speed", "long")]
+[Collection(nameof(Installations))]
 public sealed class KubernetesTests
 {
     private const int Skipped = 77;

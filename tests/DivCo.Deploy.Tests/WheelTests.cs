@@ -5,6 +5,7 @@ namespace DivCo.Deploy.Tests;
 
 /// <summary>The wheel and the workflows that build it; see tests/wheel/run.</summary>
 [Trait("speed", "long")]
+[Collection(nameof(Installations))]
 public sealed class WheelTests
 {
     private const int Skipped = 77;

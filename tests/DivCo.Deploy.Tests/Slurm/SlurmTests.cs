@@ -9,6 +9,7 @@ namespace DivCo.Deploy.Tests.Slurm;
 
 /// <summary>Tests of <c>srun divco run</c> on a real Slurm. The trials write no regular checkpoints, so every step that isn't saved at the end is lost.</summary>
 [Trait("speed", "long")]
+[Collection(nameof(Installations))]
 public sealed partial class SlurmTests : IAsyncLifetime
 {
     private const int Never = 1_000_000;
