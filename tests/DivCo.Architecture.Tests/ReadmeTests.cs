@@ -7,6 +7,18 @@ public sealed partial class ReadmeTests
 {
     private static readonly string[] SourceEndings = [".cs", ".py", ".proto", ".csproj", ".sln", ".props", ".targets"];
 
+    private static readonly Lazy<HashSet<string>> Identifiers = new(() =>
+        Repository
+            .Files("src")
+            .Concat(Repository.Files("protos"))
+            .Concat(Repository.Files("tests"))
+            .Where(path => SourceEndings.Any(ending => path.EndsWith(ending, StringComparison.Ordinal)))
+            .SelectMany(path =>
+                Identifier().Matches(WithoutComments(File.ReadAllText(Repository.PathOf(path)))).Select(m => m.Value)
+            )
+            .ToHashSet()
+    );
+
     public static TheoryData<string> Pages => [.. Repository.Files().Where(path => Path.GetExtension(path) == ".md")];
 
     [Fact]
@@ -40,19 +52,10 @@ public sealed partial class ReadmeTests
 
     [Theory]
     [MemberData(nameof(Pages))]
-    public void Every_type_it_names_is_in_the_sources(string page)
-    {
-        var identifiers = Repository
-            .Files("src")
-            .Concat(Repository.Files("protos"))
-            .Concat(Repository.Files("tests"))
-            .Where(path => SourceEndings.Any(ending => path.EndsWith(ending, StringComparison.Ordinal)))
-            .SelectMany(path =>
-                Identifier().Matches(WithoutComments(File.ReadAllText(Repository.PathOf(path)))).Select(m => m.Value)
-            )
-            .ToHashSet();
-        Assert.DoesNotContain(Spans(TextOf(page)), span => TypeName().IsMatch(span) && !identifiers.Contains(span));
-    }
+    public void Every_type_it_names_is_in_the_sources(string page) =>
+        Assert.DoesNotContain(Spans(TextOf(page)), span =>
+            TypeName().IsMatch(span) && !Identifiers.Value.Contains(span)
+        );
 
     [Theory]
     [MemberData(nameof(Pages))]

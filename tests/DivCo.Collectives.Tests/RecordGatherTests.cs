@@ -16,9 +16,10 @@ public sealed class RecordGatherTests
         var all = Ranks.RunLocally(size, communicator =>
             Enumerable.Range(0, 3).Select(i => Gather(communicator, i, rank => rank * 200_001)).ToArray()
         );
+        var expected = Enumerable.Range(0, size).Select(rank => RecordOf(rank, rank * 200_001)).ToArray();
         Assert.All(all, rounds =>
             Assert.All(rounds, records =>
-                Assert.Equal(Enumerable.Range(0, size).Select(rank => RecordOf(rank, rank * 200_001)), records)
+                Assert.Equal(expected, records, (one, other) => one.AsSpan().SequenceEqual(other))
             )
         );
     }

@@ -48,7 +48,7 @@ public sealed class SiloFailureTests
 
     [Theory]
     [InlineData(true)]
-    [InlineData(false)]
+    [InlineData(false, Traits = ["speed", "long"])]
     public async Task A_cluster_whose_processes_were_all_killed_starts_again_with_its_states_and_reminders(
         bool onTheSamePorts
     )
