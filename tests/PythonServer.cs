@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using DivCo.Training.Tests;
 
 namespace DivCo.Tests;
@@ -16,12 +14,7 @@ internal sealed class PythonServer : IDisposable
 
     private PythonServer(string folder, string[] arguments)
     {
-        using (var free = new TcpListener(IPAddress.Loopback, 0))
-        {
-            free.Start();
-            Address = new Uri($"http://{free.LocalEndpoint}");
-        }
-
+        Address = new Uri($"http://127.0.0.1:{FreePorts.Take()}");
         _process = Process.Start(
             new ProcessStartInfo(
                 Python.Program,

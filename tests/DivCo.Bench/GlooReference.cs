@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 
 namespace DivCo.Bench;
 
@@ -28,7 +26,7 @@ internal static class GlooReference
         }
 
         var script = Path.Combine(AppContext.BaseDirectory, Script);
-        var port = FreePort();
+        var port = FreePorts.Take();
         var (processes, answers) = await BenchProcesses.StartAsync(
             ranks,
             rank =>
@@ -41,13 +39,6 @@ internal static class GlooReference
             cancel
         );
         return (processes, $"torch {answers[0].GetProperty("version").GetString()}");
-    }
-
-    public static int FreePort()
-    {
-        using var listener = new TcpListener(IPAddress.Loopback, 0);
-        listener.Start();
-        return ((IPEndPoint)listener.LocalEndpoint).Port;
     }
 
     private static bool HasTorch(string python)

@@ -7,7 +7,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Tests;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Steps;

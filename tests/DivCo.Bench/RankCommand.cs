@@ -35,7 +35,7 @@ internal static class RankCommand
         var (ranks, bytes) = (arguments.GetValue(BenchOptions.Ranks), arguments.GetValue(BenchOptions.Bytes));
 
         // 1. Start to listen, and print this process's address.
-        var address = $"http://127.0.0.1:{GlooReference.FreePort()}";
+        var address = $"http://127.0.0.1:{FreePorts.Take()}";
         using var bare = new BareStream(held == 1 && first < 2 ? bytes : 1);
         await using var app = await ServeAsync(new Uri(address), bare, cancel);
         using var listener = first == 0 ? SocketPair.Listen() : null;

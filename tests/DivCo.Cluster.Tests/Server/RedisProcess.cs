@@ -10,7 +10,7 @@ internal sealed class RedisProcess : IDisposable
     private static readonly TimeSpan _deadline = TimeSpan.FromSeconds(30);
     private readonly TemporaryFolder _folder = new();
     private readonly string[] _options;
-    private readonly int _port = FreePorts.Take(1)[0];
+    private readonly int _port = FreePorts.Take();
     private Process? _process;
 
     private RedisProcess(string[] options) => _options = options;

@@ -43,7 +43,7 @@ internal sealed class SiloCluster(StorageLocation? storage = null, string? certi
     /// <summary>Starts a silo process that isn't disposed with the cluster. The caller must dispose it.</summary>
     /// <param name="identity">Folder with the silo's certificates. Null for a silo without TLS.</param>
     public ChildProcess StartOutsider(string? identity, string version = "1.0.0") =>
-        Silo(identity, "stranger", FreePorts.Take(1)[0], FreePorts.Take(1)[0], version);
+        Silo(identity, "stranger", FreePorts.Take(), FreePorts.Take(), version);
 
     /// <summary>Connects a new client to the silos listed in the storage.</summary>
     public Task Connect() => Connect(certificates);

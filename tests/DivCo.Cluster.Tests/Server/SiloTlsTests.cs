@@ -63,6 +63,10 @@ public sealed class SiloTlsTests
         using var stranger = cluster.StartOutsider(strangers.Write(foreign));
 
         Assert.NotEqual(0, await stranger.WaitForExit());
-        Assert.Contains("No TLS with", silos[0].Errors, StringComparison.Ordinal);
+        Assert.True(stranger.Errors.Contains("No TLS with", StringComparison.Ordinal), stranger.Errors);
+        await Eventually(
+            () => Task.FromResult(silos[0].Errors),
+            errors => errors.Contains("No TLS with", StringComparison.Ordinal)
+        );
     }
 }

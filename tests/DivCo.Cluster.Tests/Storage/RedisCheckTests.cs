@@ -30,7 +30,7 @@ public sealed class RedisCheckTests
     [Fact]
     public async Task A_Redis_that_does_not_answer_or_refuses_the_user_is_named_with_the_reason()
     {
-        var nowhere = $"127.0.0.1:{FreePorts.Take(1)[0]}";
+        var nowhere = $"127.0.0.1:{FreePorts.Take()}";
         var unreachable = await Assert.ThrowsAsync<RedisException>(() =>
             RedisCheck.Wait(new RedisSettings(nowhere, null, null, null), TimeSpan.Zero, Assert.Fail, Cancellation)
         );

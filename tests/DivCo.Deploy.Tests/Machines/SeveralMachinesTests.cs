@@ -1,5 +1,3 @@
-using System.Net;
-using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using DivCo.Deploy.Tests.Rendering;
 using DivCo.EndToEnd.Tests.Processes;
@@ -114,7 +112,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     [Fact]
     public async Task The_commands_set_up_Redis_and_servers_and_restore_a_backup()
     {
-        var port = FreePort();
+        var port = FreePorts.Take();
         string Here(string text) =>
             SystemPath()
                 .Replace(text, path => _root + path.Value)
@@ -157,13 +155,6 @@ public sealed partial class SeveralMachinesTests : IDisposable
         Assert.All(Port().Matches(commands.Output.Text), setting =>
             Assert.Contains(setting.Groups["port"].Value, Section("Ports"), StringComparison.Ordinal)
         );
-    }
-
-    private static int FreePort()
-    {
-        using var probe = new TcpListener(IPAddress.Loopback, 0);
-        probe.Start();
-        return ((IPEndPoint)probe.LocalEndpoint).Port;
     }
 
     private static string Section(string heading) => _page.Split($"\n## {heading}\n")[1].Split("\n## ")[0];

@@ -31,7 +31,7 @@ internal sealed class Prometheus : IDisposable
             )}}]}]}
             """
         );
-        var address = $"127.0.0.1:{OtlpReceiver.FreePort()}";
+        var address = $"127.0.0.1:{FreePorts.Take()}";
         scenario.Start(
             "prometheus",
             Executable,

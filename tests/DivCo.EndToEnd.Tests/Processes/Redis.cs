@@ -35,10 +35,7 @@ internal sealed class Redis
     /// append-only file are already set. With --tls-cert-file, the port accepts only TLS.</param>
     public static async Task<Redis> Start(Scenario scenario, params string[] options)
     {
-        using var probe = new TcpListener(IPAddress.Loopback, 0);
-        probe.Start();
-        var port = ((IPEndPoint)probe.LocalEndpoint).Port;
-        probe.Stop();
+        var port = FreePorts.Take();
         var redis = new Redis(scenario, port, options);
         await redis.IsReady();
         return redis;

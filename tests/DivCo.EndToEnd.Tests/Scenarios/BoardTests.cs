@@ -66,10 +66,7 @@ public sealed class BoardTests
     public async Task Run_and_board_take_a_port_and_host_names()
     {
         await using var scenario = new Scenario();
-        using var probe = new TcpListener(IPAddress.Loopback, 0);
-        probe.Start();
-        var port = ((IPEndPoint)probe.LocalEndpoint).Port;
-        probe.Stop();
+        var port = FreePorts.Take();
         string[] page = ["--results", scenario.Results, "--port", $"{port}", "--allowed-hosts", "hub.example"];
         var spec = scenario.Write("sweep.yaml", Specs.Tiny());
         var run = scenario.Divco(["run", spec, "--devices", "cpu:2", .. page]);
