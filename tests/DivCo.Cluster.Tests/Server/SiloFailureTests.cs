@@ -46,29 +46,13 @@ public sealed class SiloFailureTests
         Assert.Equal(2, await Eventually(device.Read, _ => true));
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false, Traits = ["speed", "long"])]
-    public async Task A_cluster_whose_processes_were_all_killed_starts_again_with_its_states_and_reminders(
-        bool onTheSamePorts
-    )
-    {
-        await using var cluster = new SiloCluster();
-        var ports = FreePorts.Take(8);
-        var silos = await cluster.Start(["a", "b"], ports[..4]);
-        await cluster.Connect();
-        var counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
-        await counter.Increment();
-        await counter.Remind();
-        var ticks = await Eventually(counter.Ticks, count => count >= 2);
-        await Task.WhenAll(silos.Select(silo => silo.Kill()));
+    [Fact]
+    public Task A_cluster_whose_processes_were_all_killed_starts_again_with_its_states_and_reminders() =>
+        MustStartAgain(onTheSamePorts: true);
 
-        await cluster.Start(["a", "b"], onTheSamePorts ? ports[..4] : ports[4..]);
-        await cluster.Connect();
-        counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
-        Assert.Equal(1, await counter.Read());
-        await Eventually(counter.Ticks, count => count > ticks + 1);
-    }
+    [Fact]
+    [Trait("speed", "long")]
+    public Task A_killed_cluster_also_starts_again_on_other_ports() => MustStartAgain(onTheSamePorts: false);
 
     [Fact]
     public async Task A_second_silo_of_the_same_name_is_refused()
@@ -110,5 +94,24 @@ public sealed class SiloFailureTests
         Assert.Equal(0, await silos[0].WaitForExit());
         Assert.Empty(Directory.GetFiles(Path.Combine(cluster.DataFolder, "members"), "*.lock"));
         await cluster.Start("a");
+    }
+
+    private static async Task MustStartAgain(bool onTheSamePorts)
+    {
+        await using var cluster = new SiloCluster();
+        var ports = FreePorts.Take(8);
+        var silos = await cluster.Start(["a", "b"], ports[..4]);
+        await cluster.Connect();
+        var counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
+        await counter.Increment();
+        await counter.Remind();
+        var ticks = await Eventually(counter.Ticks, count => count >= 2);
+        await Task.WhenAll(silos.Select(silo => silo.Kill()));
+
+        await cluster.Start(["a", "b"], onTheSamePorts ? ports[..4] : ports[4..]);
+        await cluster.Connect();
+        counter = cluster.Grains.GetGrain<ICounterGrain>("counter");
+        Assert.Equal(1, await counter.Read());
+        await Eventually(counter.Ticks, count => count > ticks + 1);
     }
 }

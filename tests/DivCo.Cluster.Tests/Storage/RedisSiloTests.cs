@@ -26,6 +26,7 @@ public sealed class RedisSiloTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_cluster_whose_processes_were_all_killed_starts_again_with_its_states_and_reminders()
     {
         using var redis = await RedisProcess.Start();

@@ -9,6 +9,7 @@ public sealed class CudaGraphTests
     private const string Warning = "without CUDA graphs";
 
     [Fact]
+    [Trait("speed", "long")]
     public async Task A_trial_whose_capture_fails_succeeds_and_shows_the_reason()
     {
         var (result, _) = await Run("{workers: 1}", fault: "captured_malloc:2");

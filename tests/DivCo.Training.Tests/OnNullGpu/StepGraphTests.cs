@@ -15,8 +15,6 @@ public sealed class StepGraphTests : NullGpuTest
 {
     [Theory]
     [InlineData("every option")]
-    [InlineData("own networks")]
-    [InlineData("paired")]
     public async Task Graphs_give_the_same_checkpoints_and_losses(string name)
     {
         var trial = GpuTrial.Create(name);
@@ -31,10 +29,13 @@ public sealed class StepGraphTests : NullGpuTest
         Assert.Equal(6, (Counters(1) - before).GraphLaunches);
     }
 
-    [Fact]
+    [Theory]
+    [InlineData("own networks")]
+    [InlineData("paired")]
+    [InlineData("unpaired")]
     [Trait("speed", "long")]
-    public Task Graphs_give_the_same_checkpoints_and_losses_for_unpaired_images() =>
-        Graphs_give_the_same_checkpoints_and_losses("unpaired");
+    public Task Graphs_give_the_same_checkpoints_and_losses_for_other_networks(string name) =>
+        Graphs_give_the_same_checkpoints_and_losses(name);
 
     /// <summary>Each run has new threads, but autograd keeps its thread for a GPU. That must not change the penalty's bits.</summary>
     [Fact]
