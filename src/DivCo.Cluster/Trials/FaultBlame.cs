@@ -16,8 +16,8 @@ internal static class FaultBlame
 
     /// <summary>Records a fault that a worker reports.</summary>
     /// <returns>
-    /// The new state, and whether the fault counts against the device. That holds only for the first device
-    /// on which the trial meets one since its last progress, so one trial can't get all devices set aside.
+    /// The new state, and whether the fault counts against the device. That holds only for the trial's first fault
+    /// since its last progress, and for further hangs on the same device. So one trial can't get all devices set aside.
     /// </returns>
     public static (TrialState State, bool BlamesDevice) Record(TrialState state, DeviceFault fault)
     {
@@ -58,7 +58,8 @@ internal static class FaultBlame
             Crashes = state.Crashes with { Watched = [.. watched] },
             Reason = fault.Cause,
         };
-        return (next, faults.Needs.Suspects[0] == fault.Device.Id);
+        var isFirstDevice = faults.Needs.Suspects[0] == fault.Device.Id;
+        return (next, isFirstDevice && (faults.Count <= 1 || fault.Kind == DeviceFaultKind.Hang));
     }
 
     /// <summary>Returns the decision that closes the faults of one quorum, or forgets faults after progress. Null if there is nothing to decide.</summary>
