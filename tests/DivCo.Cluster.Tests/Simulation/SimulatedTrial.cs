@@ -102,6 +102,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             return;
         }
 
+        _unwritten = null; // like the grain, show a failed write only until the next turn
         Waits = State is { Order: not null, Phase: TrialPhase.Queued } ? Waits + 1 : 0;
         LeaseExtension? extension = null;
         Lease? seen = null;
