@@ -97,8 +97,8 @@ internal static class NetworkComparison
 
         if (gpu is null && devices.DependsOnGpus && trials.Exists(trial => trial.Precision == "bf16"))
         {
-            error ??= unused
-                ?? "this machine has none, and GPUs choose other types in bf16; if GPUs will train them, run divco validate there";
+            error ??=
+                $"{unused ?? "this machine has none"}; GPUs choose other types in bf16; if GPUs will train them, run divco validate there";
         }
 
         return found
