@@ -21,6 +21,8 @@ internal static class GpuStepBench
 {
     public const string ChildName = "gpu-trial";
 
+    private const string Dropout = "dropout";
+
     /// <summary>Number of steps after which reports, contrastive terms and the waits of graphs repeat.</summary>
     private const int Period = 40;
 
@@ -29,8 +31,8 @@ internal static class GpuStepBench
 
     public static readonly Argument<string> TaskName = new Argument<string>("task")
     {
-        Description = "class_conditional, paired or unpaired",
-    }.AcceptOnlyFromAmong("class_conditional", "paired", "unpaired");
+        Description = "class_conditional, paired or unpaired; or dropout, for own networks with two layers of it",
+    }.AcceptOnlyFromAmong("class_conditional", "paired", "unpaired", Dropout);
 
     public static readonly Option<bool> WithoutGraphs = new("--without-graphs");
 
@@ -49,6 +51,14 @@ internal static class GpuStepBench
             : NullGpus.Variables(count: 1, folder.Path);
         variables["NULLGPU_VALUES"] = "start";
         var script = Path.Combine(AppContext.BaseDirectory, "gpu_step.py");
+        using var pytorch = BenchProcess.Start(
+            "PyTorch",
+            python,
+            [script, task, $"{Width}"],
+            new Dictionary<string, string>(variables) { ["NULLGPU_VALUES"] = "none" }
+        );
+
+        await pytorch.ReceiveAsync(cancel); // it has exported the networks, if the task needs any
         using var graphs = BenchProcess.Start(
             "the trial with graphs",
             Environment.ProcessPath!,
@@ -61,13 +71,6 @@ internal static class GpuStepBench
             [ChildName, task, WithoutGraphs.Name],
             variables
         );
-        using var pytorch = BenchProcess.Start(
-            "PyTorch",
-            python,
-            [script, task, $"{Width}"],
-            new Dictionary<string, string>(variables) { ["NULLGPU_VALUES"] = "none" }
-        );
-
         // The first two rounds warm up: .NET compiles, and the graphs are captured.
         var steps = (arguments.GetValue(BenchOptions.Steps) + Period - 1) / Period * Period;
         var measured = new Dictionary<BenchProcess, List<NullGpuCounters>>
@@ -86,7 +89,7 @@ internal static class GpuStepBench
             }
         }
 
-        var batch = CreateTrial(task).Config.BatchSize;
+        var batch = CreateTrial(task, folder.Path).Config.BatchSize;
         report.Write(
             terminal,
             new JsonObject
@@ -125,7 +128,8 @@ internal static class GpuStepBench
     /// </summary>
     public static Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var trial = CreateTrial(arguments.GetValue(TaskName)!);
+        var folder = Environment.GetEnvironmentVariable("NULLGPU_LOG")!;
+        var trial = CreateTrial(arguments.GetValue(TaskName)!, folder);
         var config = trial.Config with { Steps = 1_000_000, CheckpointEvery = int.MaxValue };
         using var replica = new TrainingReplica(
             config,
@@ -134,7 +138,7 @@ internal static class GpuStepBench
         );
         var quorum = new Quorum("bench/0", 1, ["bench/gpu"], [new Uri("http://127.0.0.1:1/")]);
         using var communicator = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, cancel);
-        var (goal, folder) = (0, Environment.GetEnvironmentVariable("NULLGPU_LOG")!);
+        var goal = 0;
         BeginRound();
         TrainingLoop.Run(
             new TrainingRun
@@ -176,12 +180,29 @@ internal static class GpuStepBench
         }
     }
 
-    private static BenchTrial CreateTrial(string task) =>
-        BenchTrial.Create(
-            SweepSpec.Parser.ParseJson(
-                $$"""{"name": "gpu-step", "trial": {"task": "{{task}}", "model": {"width": {{Width}} } } }"""
-            )
-        );
+    private static BenchTrial CreateTrial(string task, string folder)
+    {
+        var networks = new ModelSpec
+        {
+            Generator = Path.Combine(folder, "generator.pt2"),
+            Discriminator = Path.Combine(folder, "discriminator.pt2"),
+        };
+        var trial =
+            task == Dropout
+                ? new TrialSpec
+                {
+                    Model = networks,
+                    BatchSize = 64,
+                    Objective = "none",
+                    ExtraCode = false,
+                }
+                : new TrialSpec
+                {
+                    Task = task,
+                    Model = new() { Width = Width },
+                };
+        return BenchTrial.Create(new SweepSpec { Name = "gpu-step", Trial = trial });
+    }
 
     [DllImport("libnullgpu.so", EntryPoint = "nullgpu_counters")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]

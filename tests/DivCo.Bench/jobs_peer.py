@@ -1,0 +1,178 @@
+"""The programs that jobs.py times: a small conditional GAN in plain PyTorch, under Optuna and under torchrun.
+
+    jobs_peer.py export|optuna|study|ddp|script|divco PHOTOS
+
+Each imports only what it needs, because imports are much of the time to the first step.
+"""
+
+import os
+import subprocess
+import sys
+import time
+
+CLASSES = 10
+LATENT_DIM = 100
+BATCH = 32
+TRIALS = 8
+SHORT_STEPS = 50
+LONG_STEPS = 100
+CHECKPOINT_EVERY = 50
+
+
+def create_networks(width=32):
+    import torch
+    from torch import nn
+
+    def double(inputs, outputs):
+        return nn.BatchNorm2d(inputs), nn.ReLU(), nn.ConvTranspose2d(inputs, outputs, 4, 2, 1)
+
+    def halve(inputs, outputs):
+        return nn.Conv2d(inputs, outputs, 4, 2, 1), nn.LeakyReLU(0.2)
+
+    class Generator(nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.start = nn.Linear(LATENT_DIM + CLASSES, 64 * width)
+            self.body = nn.Sequential(*double(4 * width, 2 * width), *double(2 * width, width), *double(width, 3))
+
+        def forward(self, latents, labels):
+            return self.body(self.start(torch.cat([latents, labels], 1)).view(-1, 4 * width, 4, 4)).tanh()
+
+    class Discriminator(nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.body = nn.Sequential(*halve(3, width), *halve(width, 2 * width), *halve(2 * width, 4 * width))
+            self.logits = nn.Linear(64 * width, CLASSES)
+
+        def forward(self, images, labels):
+            return (self.logits(self.body(images).flatten(1)) * labels).sum(1)
+
+    torch.manual_seed(0)
+    return Generator(), Discriminator()
+
+
+def create_residual_networks():
+    import torch
+    from divco import models
+
+    torch.manual_seed(0)
+    return models.ResidualGenerator(CLASSES, 32, 3, 32), models.ProjectionDiscriminator(CLASSES, 32, 3, 32)
+
+
+def train(networks, photos, folder, steps, lr=2e-4):
+    """Trains with checkpoints and sample pictures, and continues from the checkpoint in the folder."""
+    import torch
+    import torchvision
+    from torch.nn.functional import one_hot, softplus
+
+    def judge(network, images, labels):
+        outputs = network(images, labels)
+        return outputs[0] if isinstance(outputs, tuple) else outputs
+
+    def update(optimizer, loss):
+        optimizer.zero_grad()
+        loss.backward(inputs=optimizer.param_groups[0]["params"])
+        optimizer.step()
+
+    generator, discriminator = networks
+    optimizers = [torch.optim.Adam(network.parameters(), lr, (0.5, 0.999), fused=True) for network in networks]
+    parts = [*networks, *optimizers]
+    checkpoint = f"{folder}/checkpoint.pt"
+    os.makedirs(folder, exist_ok=True)
+    done, states = torch.load(checkpoint) if os.path.exists(checkpoint) else (0, [])
+    for part, state in zip(parts, states):
+        part.load_state_dict(state)
+
+    rank = int(os.environ.get("RANK", 0))
+    rows = BATCH // int(os.environ.get("WORLD_SIZE", 1))
+    if torch.distributed.is_initialized():
+        networks = [torch.nn.parallel.DistributedDataParallel(network) for network in networks]
+    torch.manual_seed(rank + done)
+    dataset = torchvision.datasets.ImageFolder(photos, torchvision.transforms.ToTensor())
+    batches = torch.utils.data.DataLoader(dataset, rows, shuffle=True, drop_last=True)
+    for step, (images, numbers) in zip(range(done + 1, steps + 1), batches):
+        labels = one_hot(numbers, CLASSES).float()
+        fakes = networks[0](torch.randn(rows, LATENT_DIM), labels)
+        real, fake = judge(networks[1], torch.cat([images * 2 - 1, fakes.detach()]), labels.repeat(2, 1)).chunk(2)
+        update(optimizers[1], softplus(-real).mean() + softplus(fake).mean())
+        loss = softplus(-judge(discriminator, fakes, labels)).mean()
+        update(optimizers[0], loss)
+        if rank > 0:
+            continue
+        with open(f"{folder}/metrics.jsonl", "a") as file:
+            print(f'{{"step": {step}, "loss_g": {loss.item()}}}', file=file)
+        if step % CHECKPOINT_EVERY == 0:
+            torch.save((step, [part.state_dict() for part in parts]), f"{checkpoint}.new")
+            os.replace(f"{checkpoint}.new", checkpoint)
+            with torch.no_grad():
+                samples = generator.eval()(torch.randn(16 * CLASSES, LATENT_DIM), torch.eye(CLASSES).repeat(16, 1))
+            torchvision.utils.save_image(samples / 2 + 0.5, f"{folder}/{step}.png")
+            generator.train()
+    return loss.item()
+
+
+def run_export(photos):
+    import torch
+    from divco.networks import save_network
+
+    generator, discriminator = create_networks()
+    labels = torch.eye(CLASSES)[:4]
+    save_network(generator, (torch.randn(4, LATENT_DIM), labels), "generator.pt2")
+    save_network(discriminator, (torch.randn(4, 3, 32, 32), labels), "discriminator.pt2")
+
+
+def run_optuna(photos):
+    one_thread = os.environ | {"OMP_NUM_THREADS": "1"}
+    workers = [subprocess.Popen([sys.executable, __file__, "study", photos], env=one_thread) for _ in range(2)]
+    sys.exit(any([worker.wait() for worker in workers]))
+
+
+def run_study(photos):
+    import optuna
+
+    def objective(trial):
+        lr = trial.suggest_float("lr", 1e-4, 1e-3, log=True)
+        return train(create_networks(), photos, f"results/job/trials/{trial.number}", SHORT_STEPS, lr)
+
+    storage = optuna.storages.JournalStorage(optuna.storages.journal.JournalFileBackend("journal"))
+    sampler = optuna.samplers.RandomSampler()
+    study = optuna.create_study(study_name="job", storage=storage, sampler=sampler, load_if_exists=True)
+    study.optimize(objective, n_trials=TRIALS // 2)
+
+
+def run_ddp(photos):
+    from torch import distributed
+
+    # Without a prefix for each start, restarted workers would connect to the addresses of the dead ones.
+    store = distributed.TCPStore(os.environ["MASTER_ADDR"], int(os.environ["MASTER_PORT"]))
+    store = distributed.PrefixStore(os.environ["TORCHELASTIC_RESTART_COUNT"], store)
+    distributed.init_process_group("gloo", store=store, rank=int(os.environ["RANK"]), world_size=2)
+    train(create_networks(), photos, "results/job/trials/0", LONG_STEPS)
+    distributed.destroy_process_group()
+
+
+def run_script(photos):
+    train(create_residual_networks(), photos, "results/job/trials/0", steps=2)
+
+
+def run_divco(photos):
+    """Calls divco.run with the step of `run_script`, and writes the seconds of the export to a file."""
+    import divco
+    from divco._modules import Exporter
+
+    def save_timed(*arguments):
+        start = time.monotonic()
+        files = save(*arguments)
+        with open("export-seconds", "w") as file:
+            print(time.monotonic() - start, file=file)
+        return files
+
+    save = Exporter.save
+    Exporter.save = save_timed
+    generator, discriminator = create_residual_networks()
+    plain = {"objective": "none", "extra_code": False, "batch_size": BATCH}
+    divco.run(photos, generator=generator, discriminator=discriminator, steps=2, report_every=1, **plain)
+
+
+if __name__ == "__main__":
+    globals()[f"run_{sys.argv[1]}"](sys.argv[2])

@@ -1,0 +1,184 @@
+"""Measures the processor time of a step in `divco run`, beside the same networks in eager PyTorch. Prints JSON.
+
+    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py own|residual|unet [ROUNDS]
+
+Each side has one thread and its own defaults, and is paused while the other one runs.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+import divco
+import torch
+from divco import models
+from divco._program import find_program
+from divco.recipes import SuperResolution
+from divco.recipes.networks import Upscaler
+from processes import list_descendants
+from torch import nn
+from torchvision.utils import save_image
+
+STEPS = 8
+WARM_UP = 3
+PATIENCE_SECONDS = 600
+PLAIN_GAN = ["objective=none", "extra_code=false", "model={generator: generator.pt2, discriminator: discriminator.pt2}"]
+
+
+def prepare_own(batch_size=4):
+    """The recipe for super-resolution from 32 to 128 pixels, with EDSR's width and depth and a discriminator.
+
+    Like the next two functions, it writes divco's files, and returns the trial's fields and PyTorch's step.
+    """
+    layers = []
+    for inputs, outputs in ((3, 64), (64, 128), (128, 256)):
+        layers += [nn.utils.spectral_norm(nn.Conv2d(inputs, outputs, 4, 2, 1)), nn.LeakyReLU(0.2)]
+    step = SuperResolution(Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
+    rows = [{"input": torch.rand(3, 32, 32), "target": torch.rand(3, 128, 128)} for _ in range(64)]
+    batch = torch.utils.data.default_collate(rows[:batch_size])
+    divco.write_pack("rows", rows, held_out=1)
+    divco.save_step(step, batch, "own.step")
+    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4) for network in (step.G, step.D)}
+    averages = [weight.detach().clone() for weight in step.G.parameters()]
+
+    def train():
+        for network, method in ((step.G, step.g), (step.D, step.d)):
+            step.requires_grad_(False)
+            network.requires_grad_(True).zero_grad()
+            sum(step.weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
+            optimizers[network].step()
+        for average, weight in zip(averages, step.G.parameters()):
+            average.lerp_(weight.detach(), 0.001)
+
+    return ["task=tensors", "step=own.step", f"batch_size={batch_size}"], train
+
+
+def prepare_residual(batch_size=16):
+    """The residual GAN on 32 pixels, at width 64."""
+    models.save_residual_gan(".", 10, 32, 3, 64)
+    for label in range(10):
+        write_images(f"rows/{label}", 32, 32)
+    generator = models.ResidualGenerator(10, 32, 3, 64)
+    discriminator = models.ProjectionDiscriminator(10, 32, 3, 64)
+    update_generator, update_discriminator = map(create_update, (generator, discriminator))
+    reals = torch.randn(batch_size, 3, 32, 32).tanh()
+    labels = torch.eye(10)[torch.arange(batch_size) % 10]
+
+    def train():
+        fakes = generator(torch.randn(batch_size, 100), labels)
+        real, fake = (discriminator(images, labels)[0] for images in (reals, fakes.detach()))
+        update_discriminator((1 - real).relu().mean() + (1 + fake).relu().mean())
+        update_generator(-discriminator(fakes, labels)[0].mean())
+
+    return [*PLAIN_GAN, "adversarial=hinge", f"batch_size={batch_size}", "model.image_size=32"], train
+
+
+def prepare_unet():
+    """The modulated U-Net on one pair of 256 pixels, at width 64."""
+    models.save_modulated_unet(".", 256, 3, 3, 64)
+    write_images("rows/train", 256, 512)
+    generator = models.ModulatedUNet(256, 3, 3, 64)
+    discriminator = models.PatchDiscriminator(3, 3, 64)
+    update_generator, update_discriminator = map(create_update, (generator, discriminator))
+    reals, inputs = torch.randn(2, 1, 3, 256, 256).tanh()
+
+    def train():
+        fakes = generator(inputs, torch.randn(1, 8))
+        real, fake = (discriminator(images, inputs)[0] for images in (reals, fakes.detach()))
+        update_discriminator((real - 1).square().mean() + fake.square().mean())
+        update_generator((discriminator(fakes, inputs)[0] - 1).square().mean() + 10 * (fakes - reals).abs().mean())
+
+    return [*PLAIN_GAN, "task=paired", "batch_size=1", "model.image_size=256"], train
+
+
+def write_images(folder, height, width):
+    os.makedirs(folder)
+    for number in range(8):
+        save_image(torch.rand(3, height, width), f"{folder}/{number}.png")
+
+
+def create_update(network):
+    optimizer = torch.optim.Adam(network.parameters(), 2e-4, (0.5, 0.999), fused=True)
+
+    def update(loss):
+        optimizer.zero_grad()
+        loss.backward(inputs=list(network.parameters()))
+        optimizer.step()
+
+    return update
+
+
+def measure_eager(train, steps):
+    start = time.process_time()
+    for _ in range(steps):
+        train()
+    return (time.process_time() - start) / steps
+
+
+class Run:
+    """A `divco run` with all its processes."""
+
+    def __init__(self, fields):
+        common = ["shards.data=1", "steps=10000", "checkpoint.every=10000", "report_every=1", "metric.name=loss_g"]
+        changes = [f"--set={field}" for field in [*fields, *common]]
+        sweep = "{name: steps, dataset: {name: image-folder, path: rows}}"
+        command = [find_program(), "run", sweep, "--devices", "cpu:1", *changes]
+        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+
+    def measure(self, steps):
+        self.send(signal.SIGCONT)
+        first = self.wait_for(self.count_steps() + 1)
+        start = self.read_seconds()
+        last = self.wait_for(first + steps)
+        seconds = self.read_seconds() - start
+        self.send(signal.SIGSTOP)
+        return seconds / (last - first)
+
+    def count_steps(self):
+        return sum(file.read_text().count("\n") for file in pathlib.Path().glob("results/*/trials/0/metrics.jsonl"))
+
+    def wait_for(self, step):
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while (reached := self.count_steps()) < step:
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                sys.exit(f"divco didn't reach step {step}")
+            time.sleep(0.02)
+        return reached
+
+    def read_seconds(self):
+        states = (
+            pathlib.Path(f"/proc/{id}/stat").read_text().rpartition(")")[2] for id in list_descendants(self.process.pid)
+        )
+        return sum(int(ticks) for state in states for ticks in state.split()[11:13]) / os.sysconf("SC_CLK_TCK")
+
+    def send(self, number):
+        for id in list_descendants(self.process.pid) if self.process.poll() is None else []:
+            os.kill(id, number)
+
+
+def main(name, rounds=3):
+    torch.set_num_threads(1)
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
+        os.environ["DIVCO_CACHE"] = f"{folder}/cache"
+        fields, train = {"own": prepare_own, "residual": prepare_residual, "unet": prepare_unet}[name]()
+        run = Run(fields)
+        try:
+            run.measure(WARM_UP)
+            measure_eager(train, WARM_UP)
+            ours, theirs = zip(*[(run.measure(STEPS), measure_eager(train, STEPS)) for _ in range(rounds)])
+        finally:
+            run.send(signal.SIGKILL)
+            run.process.wait()
+    ratio = statistics.median(one / other for one, other in zip(ours, theirs))
+    print(json.dumps({"step_seconds": ours, "pytorch_step_seconds": theirs, "ratio": ratio}))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1], *map(int, sys.argv[2:]))
