@@ -18,6 +18,7 @@ spec:
     batch_size: 1                     # one condition; a step takes two pairs
     steps: 80000                      # 400 epochs
     optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear}
+    precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 4000}
     evaluation: {every: 20000, samples: 1000, images_per_step: 100}
     adversarial: lsgan

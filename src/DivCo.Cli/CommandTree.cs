@@ -336,6 +336,7 @@ internal static class CommandTree
                 Arguments.Set,
                 ShapesCommand.Missing,
                 ShapesCommand.Examples,
+                ShapesCommand.ForRun,
                 Arguments.OneDevice,
             }.WithAction(invoke, ShapesCommand.RunAsync),
             new Subcommand(
@@ -351,9 +352,7 @@ internal static class CommandTree
                 Computes.Never,
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
-            NetworkCheck.CreateTestCommand(invoke, NetworkTest.Command),
-            NetworkCheck.CreateTestCommand(invoke, NetworkTest.OutlineCommand),
-            NetworkCheck.CreateCompareCommand(invoke),
+            NetworkCheck.CreateChildCommand(invoke),
         };
 
     public static Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel) =>

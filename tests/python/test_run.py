@@ -86,6 +86,27 @@ class InFolder(unittest.TestCase):
         self.assertTrue(all(not torch.equal(one, other) for one, other in zip(before.parameters(), after.parameters()) if one.dim() > 1))
 
 
+class Budgets(InFolder):
+    def count_processes(self, **settings):
+        """Trains, and counts the started processes. The dynamic loader writes a file for each."""
+        torch.manual_seed(0)
+        with tempfile.TemporaryDirectory() as logs:
+            with unittest.mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
+                divco.run("photos", generator=Generator(), discriminator=Discriminator(), progress=False, **settings)
+            return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
+
+    def test_networks_are_tested_once_in_one_process(self):
+        write_images("photos", "cats", "dogs", "owls")
+        self.assertEqual(self.count_processes(**SMALL), len(["shapes", "run", "the tests", "the server"]))
+        self.assertEqual(self.count_processes(**SMALL, seed=5), len(["shapes", "run", "the server"]))
+
+    def test_too_few_devices_are_refused_before_the_export(self):
+        write_images("photos", "cats", "dogs", "owls")
+        with self.assertRaisesRegex(divco.InputError, "resources.workers.*2.*cpu:1"):
+            divco.run("photos", generator=Generator(), devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
+        self.assertFalse(os.path.exists("results"))
+
+
 class ExampleInputs(InFolder):
     def fit(self, generator, task="class_conditional", inputs={}):
         """Returns the settings that a generator gets with three classes of colour images, and the shapes of its inputs."""

@@ -6,7 +6,9 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -28,11 +30,21 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     /// <summary>Checks the sweep, its networks and its images, and finds its id.</summary>
     /// <param name="createId">Returns the id for the sweep's name, if the command line chooses none.</param>
+    /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
-    public async Task<(SweepSpec Spec, string Id)> PrepareAsync(Func<string, string> createId)
+    public async Task<(SweepSpec Spec, string Id)> PrepareAsync(
+        Func<string, string> createId,
+        Action<SweepSpec>? checkMachine = null
+    )
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var file = await CheckAsync(source.Resolve());
+        var written = source.Resolve();
+        if (written.Errors.Count == 0)
+        {
+            checkMachine?.Invoke(SweepDefaults.Apply(written.Spec));
+        }
+
+        var file = await CheckAsync(written);
         var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         var id = await source.FindIdAsync(file, sweeps, cancel) ?? createId(file.Spec.Name);
@@ -45,14 +57,21 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<SweepFile> CheckAsync(SweepFile written)
     {
-        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
-        SpecInput.WriteFindings(file, terminal);
-
-        // Check the images even if the networks have errors, to show all errors at once.
+        // Check the images meanwhile, and even if the networks have errors, to show all errors at once.
+        var networks = CheckNetworksAsync(written);
         var hasImages =
             written.HasUsableDataset
-            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true) is (ExitCode.Ok, _);
+            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, printsAfter: networks)
+                is (ExitCode.Ok, _);
+        var file = await networks;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);
+    }
+
+    private async Task<SweepFile> CheckNetworksAsync(SweepFile written)
+    {
+        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
+        SpecInput.WriteFindings(file, terminal);
+        return file;
     }
 
     /// <param name="isFirst">True for the server that gets --port.</param>
@@ -65,13 +84,15 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<ExitCode> RunHereAsync()
     {
-        // 1. Check the sweep, the images and the devices before starting a server.
-        var (spec, id) = await PrepareAsync(SweepId.Create);
-        var complete = SweepDefaults.Apply(spec);
+        // 1. Check the devices, the sweep and the images before starting a server.
         var processes = arguments.GetValue(Arguments.Processes);
-
-        var devices = await AssignDevicesAsync(complete, processes);
-        CheckDevices(complete, devices.Sum(each => each.Count), $"--processes {processes} --devices {devices[0]}");
+        var machine = await LocalMachine.ResolveDevicesAsync(
+            arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All,
+            terminal,
+            cancel
+        );
+        var (spec, id) = await PrepareAsync(SweepId.Create, complete => CheckMachine(complete, machine, processes));
+        var devices = AssignDevices(SweepDefaults.Apply(spec), machine, processes);
 
         // 2. Start the servers.
         using var folder = new ResultsFolder(arguments.GetValue(Arguments.Results)!);
@@ -86,6 +107,15 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
             options = [options.Single() with { ChooseDevices = () => LocalMachine.ChooseAgain(only, folder.Layout) }];
+        }
+
+        if (
+            machine.Gpus.Count == 0
+            && CpuInstructions.Select(CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(id)))
+                is { } instructions
+        )
+        {
+            terminal.WriteInfo(instructions);
         }
 
         var choices = devices.Distinct().ToList();
@@ -158,7 +188,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             else
             {
                 terminal.WriteInfo(
-                    $"to view the sweep in a browser again, or to add trials there: {Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}"
+                    $"to view the sweep in a browser again, or to add trials there: {CpuInstructions.ShellPrefix}{Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}"
                 );
             }
 
@@ -199,10 +229,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// Returns the devices of each process. If the user didn't name any devices, divides those of this machine among the processes, but only as many
     /// as the sweep needs.
     /// </summary>
-    private async Task<IReadOnlyList<DeviceChoice>> AssignDevicesAsync(SweepSpec complete, int processes)
+    private IReadOnlyList<DeviceChoice> AssignDevices(SweepSpec complete, DeviceChoice machine, int processes)
     {
         var given = arguments.GetValue(Arguments.Devices);
-        var machine = await LocalMachine.ResolveDevicesAsync(given ?? DeviceChoice.All, terminal, cancel);
         if (given is { IsDefinite: true })
         {
             return [.. Enumerable.Repeat(given, processes)];
@@ -215,6 +244,14 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),
             processes
         );
+    }
+
+    /// <exception cref="CommandException">There are too few devices, or another run has the results folder.</exception>
+    private void CheckMachine(SweepSpec complete, DeviceChoice machine, int processes)
+    {
+        var devices = AssignDevices(complete, machine, processes);
+        CheckDevices(complete, devices.Sum(each => each.Count), $"--processes {processes} --devices {devices[0]}");
+        ResultsFolder.ThrowIfUsed(arguments.GetValue(Arguments.Results)!);
     }
 
     /// <summary>Returns the command that continues this sweep: the command that the user typed, with the sweep's id at the end.</summary>

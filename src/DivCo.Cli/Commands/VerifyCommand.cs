@@ -6,6 +6,7 @@ using DivCo.Cli.Spec;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -44,6 +45,7 @@ internal static class VerifyCommand
             terminal,
             cancel
         );
+        CpuInstructions.Select(hardwareClass: null); // as in a new divco run
         var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, StepFields.HasStep(spec));
         var kept = arguments.GetValue(VerifyArguments.Results);
         var folder = Path.GetFullPath(kept ?? Directory.CreateTempSubdirectory("divco-verify-").FullName);

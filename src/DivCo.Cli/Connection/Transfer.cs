@@ -38,7 +38,8 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             try
             {
                 await using var file = File.OpenRead(path);
-                var sha256 = await UploadAsync(file, Path.ChangeExtension(Path.GetFileName(path), ".pt2"));
+                var name = Path.ChangeExtension(Path.GetFileName(path), ".pt2");
+                var sha256 = await UploadAsync(file, name, onlyEvaluates: NetworkFields.OnlyEvaluates(spec, path));
                 sent[path] = UploadName.Join(
                     NetworkFields.ChooseName(path, files.ConvertAll(one => one.Value)),
                     sha256
@@ -64,14 +65,16 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Sends a file, unless the cluster has it.</summary>
     /// <param name="name">A name with the ending for the file's kind.</param>
     /// <param name="sha256">The hash of a pack. Null for other files, whose hash is that of their bytes.</param>
+    /// <param name="onlyEvaluates">True for a network that is never trained.</param>
     /// <returns>The hash.</returns>
-    public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null)
+    public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null, bool onlyEvaluates = false)
     {
         var header = new FileChunk
         {
             File = name,
             Size = (ulong)file.Length,
             Sha256 = sha256 ?? StoredFile.ComputeHash(file, name),
+            OnlyEvaluates = onlyEvaluates,
         };
         await RetryAsync(async () =>
         {

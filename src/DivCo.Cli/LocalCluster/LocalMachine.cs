@@ -82,7 +82,8 @@ internal static class LocalMachine
     public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel) =>
         (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel)).Gpus.Count > 0;
 
-    private static async Task<FoundDevices> FindAsync(DeviceChoice choice, CancellationToken cancel)
+    /// <summary>Finds the devices of a choice, and prints nothing.</summary>
+    public static async Task<FoundDevices> FindAsync(DeviceChoice choice, CancellationToken cancel)
     {
         try
         {

@@ -52,6 +52,16 @@ internal sealed class ResultsFolder : IDisposable
 
     public ResultsLayout Layout => new(Path);
 
+    /// <summary>Checks that no other run has the folder at the moment. Doesn't create it.</summary>
+    /// <inheritdoc cref="ResultsFolder(string, bool)" path="/exception"/>
+    public static void ThrowIfUsed(string path)
+    {
+        if (File.Exists(new ResultsLayout(path).RunLock))
+        {
+            new ResultsFolder(path).Dispose();
+        }
+    }
+
     public string Log(string server) => System.IO.Path.Combine(Layout.ServerLogs, server + ".log");
 
     public string ReadyFile(string server) => System.IO.Path.Combine(Layout.ReadyFiles, server + ".json");

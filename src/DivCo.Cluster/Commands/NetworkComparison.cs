@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using System.Text.Json;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -10,18 +9,33 @@ using DivCo.Training.Rules;
 using DivCo.Training.Tasks.ClassConditional;
 using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
-using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Commands;
 
-/// <summary>
-/// Checks whether the exported networks of a sweep fit its trials, and run with their settings. Like <see cref="NetworkTest"/>, it uses a child process.
-/// </summary>
-internal static class NetworkComparison
+/// <summary>The check whether the exported networks of a sweep fit its trials, and run with their settings. <see cref="NetworkInspection"/> runs it.</summary>
+/// <param name="Sweep">A complete spec.</param>
+/// <param name="Gpu">The GPU on which the networks run. Null for the CPU.</param>
+/// <param name="DataRoot">The folder of data sets. Null if there is none.</param>
+internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? DataRoot)
 {
-    /// <summary>The command of divco that the child process runs. It reads the sweep from standard input, and calls <see cref="RunHere"/>.</summary>
-    public const string Command = "compare-networks";
+    /// <summary>A GPU counts as hung if its first small computation takes this long.</summary>
+    private static readonly TimeSpan _gpuTimeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>The starts of the fields that the result doesn't depend on. The data counts by its content, not by its path.</summary>
+    private static readonly string[] _irrelevant =
+    [
+        "checkpoint.",
+        "dataset.path=",
+        "evaluation.every=",
+        "evaluation.samples=",
+        "optimizer.lr=",
+        "origin=",
+        "report_every=",
+        "seed=",
+        "start_from=",
+        "steps=",
+    ];
 
     /// <summary>The fields that determine the shapes of the networks' inputs.</summary>
     private static readonly string[] _deciding =
@@ -48,66 +62,96 @@ internal static class NetworkComparison
     /// <summary>The fields that determine how networks run. A network may fail only with a combination of them.</summary>
     private static readonly string[] _combined = ["precision", "r1", "adversarial"];
 
-    /// <summary>Compares the networks in a child process. They must have passed <see cref="NetworkTest"/>.</summary>
-    /// <param name="sweep">A complete spec that names networks by their paths.</param>
-    /// <param name="unusable">Networks that must not run.</param>
-    /// <param name="devices">The networks run on the first of these devices.</param>
-    /// <returns>The problems found, and the reason why the child process failed. The reason is null if it didn't.</returns>
-    public static async Task<(IReadOnlyList<NetworkFinding> Found, string? Failure)> RunAsync(
-        SweepSpec sweep,
-        IEnumerable<string> unusable,
-        DeviceChoice devices,
-        string? dataRoot,
-        CancellationToken cancel
-    )
+    /// <summary>Networks that must not run: those that have failed their tests, and those that only a server has.</summary>
+    public IReadOnlyList<string> Unusable { get; init; } = [];
+
+    /// <summary>Returns the path of a network that the sweep names.</summary>
+    public Func<string, string> Locate { get; init; } = path => path;
+
+    private IEnumerable<string> Networks => NetworkFields.ValuesIn(Sweep).Select(network => network.Value).Distinct();
+
+    /// <summary>Returns a copy of the sweep that names its networks by their paths.</summary>
+    public SweepSpec LocateFiles() => NetworkFields.ReplaceValues(Sweep, Locate);
+
+    /// <summary>Replaces the names of stored files, which are hashes, with the names that the user knows.</summary>
+    public NetworkFinding RestoreNames(NetworkFinding finding) =>
+        finding with
+        {
+            Message = Networks
+                .Where(NetworkFields.IsUpload)
+                .Aggregate(finding.Message, (text, network) =>
+                    text.Replace(
+                        Path.GetFileName(Locate(network)),
+                        UploadName.Split(network).Name,
+                        StringComparison.Ordinal
+                    )
+                ),
+        };
+
+    /// <summary>
+    /// Describes the inputs of the comparison by their content, so that a client and the server that gets its files have the same key. Null if an
+    /// input can't be read.
+    /// </summary>
+    public string? CreateKey()
     {
-        var end = await ChildProcess.RunAsync(
-            [Command, "--devices", $"{devices}", "--", .. unusable],
-            sweep.ToByteArray(),
-            dataRoot,
-            cancel
+        var hashes = Networks.ToDictionary(network => network, network => CheckCache.HashFile(Locate(network)));
+        if (hashes.ContainsValue(null))
+        {
+            return null;
+        }
+
+        // Warnings contain the names of the files.
+        var hashed = NetworkFields.ReplaceValues(Sweep, network =>
+            UploadName.Join(Path.GetFileName(UploadName.Split(network).Name), hashes[network]!)
         );
-        // libtorch may print other lines.
-        var found =
-            from line in Lines(end.Output)
-            where line.StartsWith('{')
-            select JsonSerializer.Deserialize<NetworkFinding>(line);
-        return end.ExitCode == 0
-            ? ([.. found.OrderByDescending(one => one.IsError)], null)
-            : ([], end.DescribeFailure());
+        try
+        {
+            var trials = string.Join('\n', SelectTrials(hashed).Select(Describe));
+            return $"comparison on {Gpu?.Hardware ?? "the CPU"}\n{Sweep.Metric} {Sweep.Metrics} \n{trials}";
+        }
+        catch (Exception e) when (e is DatasetException or TrainingConfigException or IOException)
+        {
+            return null;
+        }
     }
 
-    /// <summary>Compares the networks in this process. Returns a line of JSON for each problem.</summary>
-    public static IEnumerable<string> RunHere(SweepSpec sweep, HashSet<string> unusable, DeviceChoice devices)
+    /// <summary>Finds the GPU for <see cref="RunHere"/>, which must happen before libtorch is loaded. Null for the CPU.</summary>
+    /// <exception cref="TorchUnusableException">The GPU is gone.</exception>
+    public static Gpu? FindGpu(int? number)
+    {
+        if (number is null)
+        {
+            return null;
+        }
+
+        var (slots, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.Cuda([number.Value]));
+        return error is null ? slots[0].Gpu : throw new TorchUnusableException(error);
+    }
+
+    /// <summary>Compares the networks in this process. They must have passed their <see cref="NetworkTest"/>. Returns the problems, errors first.</summary>
+    public static IReadOnlyList<NetworkFinding> RunHere(SweepSpec sweep, HashSet<string> unusable, Gpu? gpu)
     {
         var trials = SelectTrials(sweep).ToList();
-        var (slots, unused, error) = DeviceSlot.FindOnThisMachine(devices);
-        var gpu = slots.Count > 0 ? slots[0].Gpu : null;
         List<NetworkFinding> found;
         try
         {
-            found = CompareOn(gpu?.Open() ?? ComputeDevice.Cpu);
+            found = CompareOn(gpu is null ? ComputeDevice.Cpu : Open(gpu));
         }
         catch (Exception e)
             when (gpu is not null && e is TorchUnusableException or ExternalException or MemoryShortageException)
         {
             // A training may be using the GPU's memory. That says nothing about the networks.
-            (found, error) = (CompareOn(ComputeDevice.Cpu), TorchError.Describe(e));
+            found = [.. CompareOn(ComputeDevice.Cpu), NetworkFinding.NotTriedOnGpu(TorchError.Describe(e))];
         }
 
-        if (gpu is null && devices.DependsOnGpus && trials.Exists(trial => trial.Precision == "bf16"))
-        {
-            error ??=
-                $"{unused ?? "this machine has none"}; GPUs choose other types in bf16; if GPUs will train them, run divco validate there";
-        }
-
-        return found
-            .Concat(CompareGoals(sweep, trials, unusable))
-            .Concat(error is null ? [] : [new("trial.model", $"the networks were not tried on a GPU: {error}", false)])
-            .Select(one =>
-                JsonSerializer.Serialize(one with { Message = one.Message.ReplaceLineEndings(" ").TrimEnd('.') })
-            )
-            .Distinct();
+        return
+        [
+            .. found
+                .Concat(CompareGoals(sweep, trials, unusable))
+                .Select(one => one with { Message = one.Message.ReplaceLineEndings(" ").TrimEnd('.') })
+                .Distinct()
+                .OrderByDescending(one => one.IsError),
+        ];
 
         List<NetworkFinding> CompareOn(ComputeDevice device) =>
             [
@@ -143,13 +187,30 @@ internal static class NetworkComparison
             new(choice) { [field] = value };
     }
 
+    private string Describe(TrialSpec trial)
+    {
+        var config = TrainingConfig.Parse(trial, path => path);
+        var data = trial.HasStep
+            ? StepCheck.DescribeData(config, DataRoot)
+            : TrialNetworkCheck.DescribeData(config, DataRoot);
+        var fields = TrialHash
+            .CanonicalText(trial)
+            .Split('\n')
+            .Where(line => !_irrelevant.Any(start => line.StartsWith(start, StringComparison.Ordinal)));
+        return string.Join('\n', fields.Append(data));
+    }
+
+    private static ComputeDevice Open(Gpu gpu)
+    {
+        var opening = Task.Run(gpu.Open);
+        return Task.WaitAny([opening], _gpuTimeout) == 0
+            ? opening.GetAwaiter().GetResult()
+            : throw new TorchUnusableException($"cuda:{gpu.Number} did not answer within {_gpuTimeout.TotalSeconds} s");
+    }
+
     private static Value[] Values(ParameterSpec drawn) =>
         drawn.Values.Count > 0 ? [.. drawn.Values] : [Value.ForNumber(drawn.Min), Value.ForNumber(drawn.Max)];
 
-    /// <param name="unusable">
-    /// Networks that must not run: those that failed their test, and those that the sweep names by a hash. Networks with a hash are already on a server,
-    /// which checks them itself.
-    /// </param>
     private static IEnumerable<NetworkFinding> Compare(TrialSpec trial, HashSet<string> unusable, ComputeDevice device)
     {
         try
@@ -182,7 +243,13 @@ internal static class NetworkComparison
         }
         catch (DatasetException e)
         {
-            return [new NetworkFinding("trial.model", $"networks were not compared with the data: {e.Message}", false)];
+            return
+            [
+                new NetworkFinding("trial.model", $"networks were not compared with the data: {e.Message}", false)
+                {
+                    IsOmission = true,
+                },
+            ];
         }
     }
 
@@ -218,4 +285,11 @@ internal static class NetworkComparison
 /// <summary>A problem with a network of a sweep.</summary>
 /// <param name="Field">The field that names the network's file.</param>
 /// <param name="IsError">True if the sweep can't be trained.</param>
-internal sealed record NetworkFinding(string Field, string Message, bool IsError);
+internal sealed record NetworkFinding(string Field, string Message, bool IsError)
+{
+    /// <summary>True for a warning that a part of the comparison was left out.</summary>
+    public bool IsOmission { get; init; }
+
+    public static NetworkFinding NotTriedOnGpu(string reason) =>
+        new("trial.model", $"the networks were not tried on a GPU: {reason}", IsError: false) { IsOmission = true };
+}

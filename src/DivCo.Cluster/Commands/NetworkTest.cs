@@ -1,50 +1,41 @@
+using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tasks.OwnStep;
 
 namespace DivCo.Cluster.Commands;
 
-/// <summary>
-/// Tests a network that was exported from PyTorch. The test runs in a child process, because libtorch aborts the process if it can't compile the
-/// network.
-/// </summary>
-internal static class NetworkTest
+/// <summary>The test of one file that was exported from PyTorch. It uses the CPU, and no settings of a trial.</summary>
+internal sealed record NetworkTest(string Path, NetworkUse Use)
 {
-    /// <summary>The command of divco that the child process runs. It calls <see cref="RunHere"/>.</summary>
-    public const string Command = "test-network";
+    /// <summary>Runs the test in a child process, unless it has passed before.</summary>
+    /// <returns>The <see cref="NetworkVerdict.Error"/>.</returns>
+    public async Task<string?> FindErrorAsync(CancellationToken cancel) =>
+        (await NetworkInspection.RunAsync([this], comparison: null, cancel)).Verdicts[0].Error;
 
-    /// <summary>The same for a checkpoint's copy of a network, which has no weights.</summary>
-    public const string OutlineCommand = "test-outline";
+    /// <summary>Describes the inputs of the test by their content. Null if the file can't be read.</summary>
+    public string? CreateKey() => CheckCache.HashFile(Path) is { } sha256 ? $"test {Use} {sha256}" : null;
 
-    /// <summary>Tests a network in a child process.</summary>
-    /// <returns>
-    /// Error: the reasons why the network can't be trained, or null if it can. Each line completes a sentence that starts with the file's name.
-    /// Remark: the reasons why only CPUs can train the network. Empty if GPUs can train it too.
-    /// </returns>
-    public static async Task<(string? Error, string Remark)> RunAsync(
-        string path,
-        CancellationToken cancel,
-        string command = Command
-    )
+    /// <summary>Runs the test in this process, which libtorch aborts if it can't compile the network.</summary>
+    public NetworkVerdict RunHere()
     {
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        var minutes = 2 + (File.Exists(path) ? new FileInfo(path).Length >> 27 : 0); // one more for each 128 MiB
-        timeout.CancelAfter(TimeSpan.FromMinutes(minutes));
         try
         {
-            var end = await ChildProcess.RunAsync([command, path], [], dataRoot: null, timeout.Token);
-            return end.ExitCode == 0 ? (null, end.Output) : (end.DescribeFailure(), "");
+            var reasons = StepCheck.IsStep(Path)
+                ? StepCheck.Compile(Path, Use == NetworkUse.Outline)
+                : NetworkCheck.Run(Path, Use);
+            return new(
+                Error: null,
+                [.. (reasons?.Split('\n') ?? []).Select(reason => $"GPUs cannot train it: {reason}")]
+            );
         }
-        catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
+        catch (Exception e) when (e is ExportedNetworkException or IOException or UnauthorizedAccessException)
         {
-            return ($"two calls and a gradient take longer than {minutes} minutes; make the network smaller", "");
+            return new(e.Message, []);
         }
-    }
-
-    /// <summary>Tests a network in this process. Returns the reasons why GPUs can't train it.</summary>
-    /// <exception cref="ExportedNetworkException">The network can't be trained.</exception>
-    public static IEnumerable<string> RunHere(string path, bool isOutline)
-    {
-        var reasons = StepCheck.IsStep(path) ? StepCheck.Compile(path, isOutline) : NetworkCheck.Run(path, isOutline);
-        return (reasons?.Split('\n') ?? []).Select(reason => $"GPUs cannot train it: {reason}");
     }
 }
+
+/// <summary>The result of a <see cref="NetworkTest"/>. Each line completes a sentence that starts with the file's name.</summary>
+/// <param name="Error">The reasons why the network can't be used. Null if it can.</param>
+/// <param name="Warnings">The reasons why only CPUs can train the network.</param>
+internal sealed record NetworkVerdict(string? Error, IReadOnlyList<string> Warnings);

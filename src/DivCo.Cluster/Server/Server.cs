@@ -48,11 +48,6 @@ internal static class Server
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
-        if (options.Devices.Count > 0 && options.Simulation is null)
-        {
-            TorchRuntime.Initialise();
-        }
-
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
         var warnings = options.Redis is { } redis
             ? await RedisCheck.Wait(
@@ -88,7 +83,9 @@ internal static class Server
         }
 
         var key = await LoadKey(options, records);
+        var loading = LoadLibTorch(options);
         await using var app = Build(options, certificates, key, records);
+        await loading;
         earlyStop.Dispose();
         try
         {
@@ -123,6 +120,14 @@ internal static class Server
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Data)]);
         await app.WaitForShutdownAsync(cancellation);
         return app.Services.GetRequiredService<ServerRestart>();
+    }
+
+    private static async Task LoadLibTorch(ServerOptions options)
+    {
+        if (options.Devices.Count > 0 && options.Simulation is null)
+        {
+            await TorchRuntime.InitialiseAsync();
+        }
     }
 
     /// <exception cref="ClusterRefusalException">A server of another machine or job has joined first.</exception>

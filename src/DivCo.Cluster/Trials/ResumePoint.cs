@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
@@ -105,6 +106,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
                 $"{Checkpoint!.Name} was trained on another hardware class ({Subtract(HardwareClass, offered)}) "
                     + $"than the available devices have ({Subtract(offered, HardwareClass)}); "
                     + "to continue exactly, use the same kind of processor or GPU, and the same software"
+                    + AdviseInstructions(HardwareClass, offered)
             );
 
     /// <summary>Returns the trial's request for devices.</summary>
@@ -166,6 +168,11 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             $"{problem}; to continue from it with weights that can't be reproduced bit for bit, use --inexact; {StartOver} "
                 + "(both are options of divco resume and divco run)"
         );
+
+    private static string AdviseInstructions(string needed, string offered) =>
+        CpuInstructions.FindIn(needed) is { } name && CpuInstructions.FindIn(offered) is { } other && name != other
+            ? $", started with {CpuInstructions.Variable}={name}"
+            : "";
 
     /// <summary>Returns the parts of a hardware class that another one lacks.</summary>
     private static string Subtract(string hardwareClass, string other) =>

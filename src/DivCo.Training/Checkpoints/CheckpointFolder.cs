@@ -40,6 +40,29 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
 
     public string Root { get; } = Path.GetFullPath(root);
 
+    /// <summary>Returns the hardware class of the newest readable checkpoint in the last trial that has one. Null if a sweep has none.</summary>
+    public static string? FindHardwareClass(SweepFolder sweep)
+    {
+        var checkpoints =
+            from trial in sweep.ListTrials().OrderDescending()
+            let folder = new CheckpointFolder(sweep.GetTrial(trial).Checkpoints)
+            from name in folder.ListNames().Reverse()
+            select folder.PathOf(name);
+        foreach (var path in checkpoints)
+        {
+            try
+            {
+                return CheckpointReader.ReadManifest(path, trialHash: null).Manifest.HardwareClass;
+            }
+            catch (CheckpointException)
+            {
+                // The trial reports this checkpoint if it needs it.
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>Returns the names of the checkpoints, sorted by step, then epoch. Doesn't verify them.</summary>
     public IReadOnlyList<string> ListNames() =>
         !Directory.Exists(Root)

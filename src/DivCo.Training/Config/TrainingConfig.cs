@@ -223,8 +223,8 @@ public sealed record TrainingConfig
 
     [Setting(
         "precision",
-        "Precision of convolutions and matrix products. tf32 and bf16 are faster on GPUs that support them, and give other weights.",
-        WhenAbsent = "float32"
+        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast, and faster still.",
+        WhenAbsent = "tf32"
     )]
     public Precision Precision { get; init; }
 

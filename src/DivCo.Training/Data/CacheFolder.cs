@@ -4,7 +4,7 @@ using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
 
-/// <summary>The folder for everything that divco can compute again from a user's images.</summary>
+/// <summary>The folder for everything that divco can compute again from a user's images and networks.</summary>
 public static class CacheFolder
 {
     /// <summary>Environment variable with the path of the folder.</summary>
@@ -17,7 +17,10 @@ public static class CacheFolder
     /// <summary>Subfolder for the features of real images.</summary>
     public static string Features => FeaturesIn(Root);
 
-    /// <summary>Lists the packs of a cache, and then all its other files in two sums.</summary>
+    /// <summary>Subfolder of the <see cref="CheckCache"/>.</summary>
+    public static string Checks => ChecksIn(Root);
+
+    /// <summary>Lists the packs of a cache, and then sums of its other files.</summary>
     public static IReadOnlyList<CacheItem> List(string root)
     {
         var entries = CacheFiles.List(root).Select(files => CacheEntry.Read(files.Entry)).OfType<CacheEntry>().ToList();
@@ -35,6 +38,7 @@ public static class CacheFolder
             ),
             Sum(CacheFiles.FolderIn(root), files[false], "lists of files, and unfinished packs"),
             Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "features for evaluation"),
+            Sum(ChecksIn(root), ListFiles(ChecksIn(root), "*"), "passed tests of networks"),
         ];
 
         static CacheItem Sum(string folder, IEnumerable<FileInfo> files, string content) =>
@@ -64,7 +68,10 @@ public static class CacheFolder
             });
         }
 
-        Array.ForEach(ListFiles(FeaturesIn(root), "*"), file => Deletion.Delete(new WorkingFile(file.FullName)));
+        foreach (var file in ListFiles(FeaturesIn(root), "*").Concat(ListFiles(ChecksIn(root), "*")))
+        {
+            Deletion.Delete(new WorkingFile(file.FullName));
+        }
     }
 
     /// <summary>Lists the files of a subfolder whose names begin with a hash. Others don't belong to the cache.</summary>
@@ -90,6 +97,8 @@ public static class CacheFolder
     }
 
     internal static void Delete(string path) => Try(() => Deletion.Delete(new WorkingFile(path)));
+
+    private static string ChecksIn(string root) => Path.Combine(root, "checks");
 
     private static string FeaturesIn(string root) => Path.Combine(root, "features");
 

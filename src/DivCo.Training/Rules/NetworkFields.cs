@@ -48,6 +48,12 @@ public static class NetworkFields
         Regex.Replace(field, @"\.values(\[\d+\])?$", "").Split('.', 2) is ["trial" or "parameters", var path]
         && _paths.Contains(ParameterPath.Declared(path));
 
+    /// <summary>Returns true if a spec only evaluates with a network, so that no gradient ever passes through it.</summary>
+    public static bool OnlyEvaluates(SweepSpec spec, string value) =>
+        ValuesIn(spec)
+            .Where(one => one.Value == value)
+            .All(one => one.Field.Split('.')[1] is "evaluation" or "metrics");
+
     /// <summary>Returns true if a value names a file on a cluster, and isn't a path.</summary>
     public static bool IsUpload(string value) => UploadName.IsHash(HashOf(value));
 

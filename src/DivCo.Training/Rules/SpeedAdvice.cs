@@ -1,4 +1,3 @@
-using System.Runtime.Intrinsics.X86;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
@@ -13,18 +12,6 @@ namespace DivCo.Training.Rules;
 /// <param name="Reason">The benefit and the cost, such as "trains faster, and gives different weights".</param>
 public sealed record SpeedAdvice(string Field, object Value, string Reason)
 {
-    /// <summary>Suggests TF32, with which any trial trains faster on most GPUs.</summary>
-    public static SpeedAdvice Precision { get; } =
-        new("trial.precision", "tf32", "trains faster on GPUs since Ampere (2020), and gives different weights");
-
-    /// <summary>
-    /// Explains how to train faster on this machine's processor. Null if the processor lacks AVX-512, or if the user has set DIVCO_CPU_INSTRUCTIONS.
-    /// </summary>
-    public static string? Instructions =>
-        Avx512F.IsSupported && Environment.GetEnvironmentVariable("DIVCO_CPU_INSTRUCTIONS") is null or ""
-            ? "this processor has AVX-512: servers started with DIVCO_CPU_INSTRUCTIONS=avx512 train wide networks up to 1.5 times as fast, and give different weights"
-            : null;
-
     private const string Shards = "shards.data";
 
     // Time to start a shard, for example to launch kernels on a GPU. The unit is the time to compute one condition. A device computes its shards one
@@ -52,12 +39,6 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
                     $"trains faster than {complete.Trial.Shards.Data} on this machine's {(onGpus ? "GPUs" : "processor")}, and gives different weights"
                 )
             );
-        }
-
-        // Trials without the field use float32.
-        if (onGpus && new FieldValues(complete).Texts("precision").All(precision => precision == "float32"))
-        {
-            advice.Add(Precision);
         }
 
         return advice;

@@ -102,12 +102,14 @@ internal abstract class GanTask : TrainingTask
         Func<int, int> time
     )
     {
-        return layers.Count == 0 ? null : Inputs.GetOrCreate(name, Draw);
+        return layers.Count == 0
+            ? null
+            : RandomLayer.Draw(layers, Device, Config.Seed, Inputs.GetOrCreate(name, CreateAddresses)[0]);
 
-        Tensor[] Draw(int step)
+        Tensor[] CreateAddresses(int step)
         {
-            SampleRow[] rows = [.. Latents.SamplesOf(Latents.RowsAt(step, shard), shard).Where(IsInCall)];
-            return [.. layers.Select((layer, number) => layer.Draw(new(Config.Seed, call), number, time(step), rows))];
+            var rows = Latents.SamplesOf(Latents.RowsAt(step, shard), shard).Where(IsInCall);
+            return [RandomLayer.CreateAddresses(call, time(step), rows)];
         }
 
         bool IsInCall(SampleRow row) =>

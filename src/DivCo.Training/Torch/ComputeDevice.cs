@@ -137,7 +137,7 @@ public sealed class ComputeDevice(Device device, string description)
     internal IDisposable? Backward() => PrecisionScope.Enter(Precision, device.type, isForward: false);
 
     /// <summary>
-    /// Launches kernels in float32, regardless of the precision that the trials of this process use.
+    /// Launches kernels in the default precision, regardless of the one that the trials of this process use.
     /// Needed for everything that users view or compare: sample images and metrics.
     /// </summary>
     /// <param name="kernels">
@@ -147,7 +147,7 @@ public sealed class ComputeDevice(Device device, string description)
     internal T Evaluate<T>(Func<T> kernels) =>
         ComputeExactly(() =>
         {
-            using var precision = PrecisionScope.Enter(Precision.Float32, device.type, isForward: false);
+            using var precision = PrecisionScope.Enter(Precision.Tf32, device.type, isForward: false);
             return kernels();
         });
 

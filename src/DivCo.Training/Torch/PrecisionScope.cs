@@ -5,13 +5,13 @@ namespace DivCo.Training.Torch;
 
 /// <summary>
 /// Sets the precision of convolutions and matrix products until this object is disposed. bfloat16 uses libtorch's autocast, which each thread sets
-/// for itself. TF32 is a setting of the whole process, so threads that need different settings take turns when they launch kernels. A thread that
+/// for itself. TF32 is a setting of the whole process, so trials in float32 take turns with all others when they launch kernels. A thread that
 /// holds this object must not wait for another thread, because the other thread could be waiting for its turn.
 /// </summary>
 internal sealed unsafe class PrecisionScope : IDisposable
 {
     private static readonly object _turn = new();
-    private static bool _tf32;
+    private static bool _tf32 = true;
     private static int _holders;
     private static int _waiting;
 
@@ -54,7 +54,7 @@ internal sealed unsafe class PrecisionScope : IDisposable
 
         if (device != DeviceType.CPU)
         {
-            TakeTurn(precision == Precision.Tf32);
+            TakeTurn(precision != Precision.Float32);
         }
 
         if (casts)
@@ -83,8 +83,8 @@ internal sealed unsafe class PrecisionScope : IDisposable
         {
             if (--_holders == 0)
             {
-                // No thread has set a precision any more, so go back to float32.
-                Allow(tf32: false);
+                // No thread has set a precision any more, so go back to the default.
+                Allow(tf32: true);
                 Monitor.PulseAll(_turn);
             }
         }

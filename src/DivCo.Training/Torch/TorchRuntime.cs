@@ -17,6 +17,7 @@ public static partial class TorchRuntime
     private const int LargestKept = 32 << 20;
 
     private static readonly Lazy<string> Loaded = new(Load);
+    private static readonly Lazy<bool> _usesAvx512 = new(SetVariables);
 
     /// <summary>
     /// Describes what is known to affect the bits of a result on a CPU: instruction set, settings, and the versions of libtorch and of libc's
@@ -56,6 +57,15 @@ public static partial class TorchRuntime
     /// <exception cref="PlatformNotSupportedException">The loaded libtorch lacks a setting for deterministic results.</exception>
     public static void Initialise() => _ = Loaded.Value;
 
+    /// <summary>Like <see cref="Initialise"/>, but loads libtorch on another thread.</summary>
+    /// <inheritdoc cref="Initialise" path="/exception"/>
+    public static Task InitialiseAsync()
+    {
+        // glibc may crash if one thread sets a variable while another one reads any.
+        _ = _usesAvx512.Value;
+        return Task.Run(Initialise);
+    }
+
     /// <summary>
     /// Describes everything that affects the random numbers drawn on the host. These numbers are the same for every device that uses them.
     /// </summary>
@@ -89,6 +99,14 @@ public static partial class TorchRuntime
     /// </summary>
     internal static void EnterThread() => torch.set_num_threads(1);
 
+    /// <summary>Sets the variables that choose kernels. Returns true if they choose AVX-512.</summary>
+    private static bool SetVariables()
+    {
+        var usesAvx512 = CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512);
+        KernelVariables.Set(usesAvx512);
+        return usesAvx512;
+    }
+
     private static string Load()
     {
         if (File.ReadLines("/proc/self/maps").Any(line => line.Contains("libtorch_cpu", StringComparison.Ordinal)))
@@ -98,12 +116,7 @@ public static partial class TorchRuntime
             );
         }
 
-        var usesAvx512 = CpuInstructions.UsesAvx512(
-            Environment.GetEnvironmentVariable(CpuInstructions.Variable),
-            CpuInstructions.HasAvx512
-        );
-        KernelVariables.Set(usesAvx512);
-
+        var usesAvx512 = _usesAvx512.Value;
         if (Environment.GetEnvironmentVariable("MALLOC_TRIM_THRESHOLD_") is null)
         {
             // malloc's environment variables weren't set when the process started, for example because a test program was started by hand. These two
@@ -143,14 +156,10 @@ public static partial class TorchRuntime
     }
 
     /// <summary>
-    /// Allows or forbids TF32 for the whole process. With TF32, GPUs round the factors of convolutions and matrix products to a mantissa of 10 bits,
+    /// Allows or forbids TF32 for the whole process. With TF32, GPUs round the factors of convolutions to a mantissa of 10 bits,
     /// which is several times as fast.
     /// </summary>
-    internal static void AllowTf32(bool allowed)
-    {
-        Set("_ZN2at7Context18setAllowTF32CuBLASEb", allowed);
-        Set("_ZN2at7Context17setAllowTF32CuDNNEb", allowed);
-    }
+    internal static void AllowTf32(bool allowed) => Set("_ZN2at7Context17setAllowTF32CuDNNEb", allowed);
 
     /// <summary>Calls a setter of libtorch's global context.</summary>
     private static unsafe void Set(string symbol, bool value) =>
@@ -170,7 +179,9 @@ public static partial class TorchRuntime
         Set("_ZN2at7Context21setDeterministicCuDNNEb", true);
         Set("_ZN2at7Context22setDeterministicMkldnnEb", true);
 
-        AllowTf32(false);
+        // These are PyTorch's defaults, but NVIDIA's builds have others.
+        AllowTf32(true);
+        Set("_ZN2at7Context18setAllowTF32CuBLASEb", false);
 
         // Otherwise cuDNN would choose kernels by their speed, so two devices could choose differently.
         Set("_ZN2at7Context17setBenchmarkCuDNNEb", false);

@@ -114,13 +114,14 @@ def run(
         raise ValueError(
             "step= has its own networks and metrics; remove generator=, discriminator=, metrics=, inputs= and features="
         )
+    planned = [*sweep, *to_options(for_run=results if server is None else None)]
     if step is not None:
-        sweep += to_changes(_export_step(step, sweep, results / OWN_FILES, directions))
+        sweep += to_changes(_export_step(step, planned, results / OWN_FILES, directions))
     elif modules:
         from ._modules import Exporter
 
         exporter = Exporter(modules, inputs or {})
-        sizes = exporter.fit(call("shapes", *sweep, *to_options(missing=list(modules))))
+        sizes = exporter.fit(call("shapes", *planned, *to_options(missing=list(modules))))
         files = exporter.save(results / OWN_FILES, features)
         sweep += to_changes((sizes | files).items())
 

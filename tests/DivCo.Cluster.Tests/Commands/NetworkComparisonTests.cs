@@ -1,6 +1,9 @@
 using DivCo.Cluster.Commands;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
+using DivCo.Training.Tasks.Exported;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Commands;
@@ -54,5 +57,71 @@ public sealed class NetworkComparisonTests
                 .SelectTrials(SweepDefaults.Apply(sweep))
                 .Select(trial => (trial.Model.Discriminator, trial.Precision == "bf16", trial.R1))
         );
+    }
+
+    [Fact]
+    public void A_remembered_result_belongs_to_the_content_of_all_inputs()
+    {
+        var folder = Directory.CreateTempSubdirectory("divco-keys-");
+        try
+        {
+            var file = Path.Combine(folder.FullName, "generator.pt2");
+            File.WriteAllText(file, "one");
+            AddClass("cats");
+            var first = CreateKey(_ => { });
+            var tested = new NetworkTest(file, NetworkUse.Training).CreateKey();
+            Assert.NotNull(first);
+            Assert.Equal(first, CreateKey(trial => trial.Steps = 77));
+            Assert.Equal(
+                first,
+                CreateKey(trial => trial.Model.Generator = UploadName.Join("generator.pt2", CheckCache.HashFile(file)!))
+            );
+
+            List<string?> keys =
+            [
+                first,
+                tested,
+                new NetworkTest(file, NetworkUse.Evaluation).CreateKey(),
+                CreateKey(trial => trial.R1 = 1),
+                CreateKey(trial => trial.Precision = "bf16"),
+                CreateKey(trial => trial.Model.LatentDim = 3),
+            ];
+            AddClass("dogs");
+            keys.Add(CreateKey(_ => { }));
+            File.WriteAllText(file, "two");
+            keys.AddRange(CreateKey(_ => { }), new NetworkTest(file, NetworkUse.Training).CreateKey());
+            Assert.Distinct(keys.Append(null));
+
+            string? CreateKey(Action<TrialSpec> change)
+            {
+                var trial = new TrialSpec
+                {
+                    Model = new() { Generator = file },
+                    Dataset = new() { Name = "image-folder", Path = folder.FullName },
+                };
+                change(trial);
+                var sweep = SweepDefaults.Apply(new() { Name = "s", Trial = trial });
+                return new NetworkComparison(sweep, Gpu: null, DataRoot: null) { Locate = _ => file }.CreateKey();
+            }
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+
+        void AddClass(string name) =>
+            File.WriteAllText(Path.Combine(folder.CreateSubdirectory(name).FullName, "1.png"), "");
+    }
+
+    [Fact]
+    public void A_damaged_result_is_not_believed()
+    {
+        var key = $"{Guid.NewGuid()}";
+        CheckCache.Write(key, new NetworkVerdict(Error: null, [key]));
+        Assert.Equal([key], CheckCache.Read<NetworkVerdict>(key)!.Warnings);
+
+        var file = Directory.GetFiles(CacheFolder.Checks).Single(path => File.ReadAllText(path).Contains(key));
+        File.WriteAllText(file, File.ReadAllText(file).Replace(key, "other"));
+        Assert.Null(CheckCache.Read<NetworkVerdict>(key));
     }
 }

@@ -54,6 +54,7 @@ public sealed class PythonPackageTests
 
     [Theory]
     [Trait("speed", "long")]
+    [InlineData("Budgets")]
     [InlineData("ExampleInputs")]
     [InlineData("Errors")]
     [InlineData("Tasks")]

@@ -51,11 +51,11 @@ public sealed class SpeedAdviceTests
     {
         var complete = SweepDefaults.Apply(Sweep(batch: 64, workers: 1));
         Assert.Equal(
-            ["trial.shards.data: 1", "trial.precision: tf32"],
+            ["trial.shards.data: 1"],
             SpeedAdvice.For(complete, onGpus: true).Select(advice => $"{advice.Field}: {advice.Value}")
         );
         Assert.Empty(SpeedAdvice.For(complete, onGpus: false));
-        (complete.Trial.Shards.Data, complete.Trial.Precision) = (1, "bf16");
+        complete.Trial.Shards.Data = 1;
         Assert.Empty(SpeedAdvice.For(complete, onGpus: true));
     }
 

@@ -405,13 +405,13 @@ public sealed class SweepSpecRulesTests
     }
 
     [Theory]
-    [InlineData("tf32", "false", 1)]
-    [InlineData("tf32", "true", 0)]
+    [InlineData("float32", "false", 1)]
+    [InlineData("float32", "true", 0)]
     [InlineData("bf16", "false", 0)]
     public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, string graphs, int warnings)
     {
         var spec = Specs.Of(
-            $$"""{"name": "n", "parameters": {"precision": {"values": ["float32", "{{other}}"]} }, "resources": {"cudaGraphs": {{graphs}} } }"""
+            $$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} }, "resources": {"cudaGraphs": {{graphs}} } }"""
         );
         Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
     }

@@ -6,9 +6,9 @@ namespace DivCo.Training.Tests.OnNullGpu;
 public sealed class MixedPrecisionTests : NullGpuTest
 {
     [Fact]
-    public async Task A_trial_in_tf32_replays_its_steps_while_another_GPU_launches_in_float32()
+    public async Task A_trial_in_float32_replays_its_steps_while_another_GPU_launches_in_tf32()
     {
-        var config = TestTrials.Config() with { Precision = Precision.Tf32, Steps = 10, CheckpointEvery = 10 };
+        var config = TestTrials.Config() with { Precision = Precision.Float32, Steps = 10, CheckpointEvery = 10 };
         var cancel = TestContext.Current.CancellationToken;
         using ManualResetEventSlim hasTurn = new(),
             hasTrained = new();

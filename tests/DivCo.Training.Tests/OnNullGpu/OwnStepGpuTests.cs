@@ -50,11 +50,10 @@ public sealed class OwnStepGpuTests : NullGpuTest
                 DeviceNoise.DrawUniforms(
                     device,
                     ulong.MaxValue - 5,
-                    StreamPurpose.OwnStep,
-                    device.From<long>([123_456]),
-                    sample: 7,
-                    index: 19,
-                    length: 64
+                    device.Upload(
+                        DeviceNoise.CreateAddresses(StreamPurpose.OwnStep, 123_456, (7, 19), (int.MaxValue, 0))
+                    ),
+                    length: 76
                 )
             );
     }

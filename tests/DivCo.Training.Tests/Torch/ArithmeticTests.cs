@@ -23,7 +23,16 @@ public sealed class ArithmeticTests
                 Assert.Equal(precision == Precision.Tf32, IsTf32());
             }
         });
-        Assert.False(IsTf32());
+        Assert.True(IsTf32());
+    }
+
+    [Fact]
+    public void The_default_is_that_of_PyTorch()
+    {
+        TorchRuntime.Initialise();
+        using var _ = PrecisionScope.Enter(TestTrials.Config().Precision, DeviceType.CUDA, isForward: true);
+        Assert.True(IsTf32());
+        Assert.False(Read("_ZNK2at7Context15allowTF32CuBLASEv"));
     }
 
     [Fact]
@@ -35,10 +44,13 @@ public sealed class ArithmeticTests
         );
     }
 
-    private static unsafe bool IsTf32()
+    private static bool IsTf32() => Read("_ZNK2at7Context14allowTF32CuDNNESt8optionalINS_9Float32OpEE");
+
+    /// <summary>Calls a getter of libtorch's context. If it has an optional argument, it gets none.</summary>
+    private static unsafe bool Read(string symbol)
     {
         TorchRuntime.Initialise();
         var context = ((delegate* unmanaged<nint>)LibTorch.Symbol("_ZN2at13globalContextEv"))();
-        return ((delegate* unmanaged<nint, byte>)LibTorch.Symbol("_ZNK2at7Context15allowTF32CuBLASEv"))(context) != 0;
+        return ((delegate* unmanaged<nint, long, byte>)LibTorch.Symbol(symbol))(context, 0) != 0;
     }
 }

@@ -43,13 +43,15 @@ internal static class ImageCheck
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
     /// <param name="withPixels">True to read all of a pack that has no source files. Otherwise, training finds its damaged images.</param>
+    /// <param name="printsAfter">Another check that runs meanwhile, and whose results come first. Null if there is none.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
         SweepSpec spec,
         Terminal terminal,
         CancellationToken cancel,
         string? preview = null,
         bool withNamed = false,
-        bool withPixels = false
+        bool withPixels = false,
+        Task? printsAfter = null
     )
     {
         var found = new JsonArray();
@@ -71,11 +73,16 @@ internal static class ImageCheck
             }
 
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
+            var reading = Task.Run(() => ImageReport.Create(trial, needsTest, picture, withPixels), cancel);
+            if (printsAfter is not null)
+            {
+                await printsAfter;
+            }
+
             ImageReport? report;
             try
             {
-                report = await Task.Run(() => ImageReport.Create(trial, needsTest, picture, withPixels), cancel)
-                    .WaitAsync(cancel);
+                report = await reading.WaitAsync(cancel);
             }
             catch (Exception e) when (Invocation.IsExpected(e))
             {

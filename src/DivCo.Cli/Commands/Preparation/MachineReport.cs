@@ -48,11 +48,7 @@ internal static class MachineReport
 
         terminal.Out.WriteLine($"torch   {libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}");
         terminal.Out.WriteLine($"--devices all uses {(unusable is null ? "the GPUs" : "CPU threads")}");
-        if (unusable is null)
-        {
-            terminal.Out.WriteLine($"{SpeedAdvice.Precision}");
-        }
-        else if (SpeedAdvice.Instructions is { } advice)
+        if (unusable is not null && CpuInstructions.Advice is { } advice)
         {
             terminal.Out.WriteLine(advice);
         }

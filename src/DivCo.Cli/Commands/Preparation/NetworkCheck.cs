@@ -1,12 +1,14 @@
 using System.CommandLine;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Commands;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
+using NetworkUse = DivCo.Training.Tasks.Exported.NetworkUse;
 
 namespace DivCo.Cli.Commands;
 
@@ -35,39 +37,33 @@ internal static class NetworkCheck
             return file.With([], [new Violation("trial.model", $"custom networks were not checked: {e.Message}")]);
         }
 
-        // Networks with a hash are on a server, which checks them itself. Skip fields that already have an error, such as a missing file.
-        var unusable = networks[true].Select(network => network.Value).ToHashSet();
-        List<NetworkFinding> found = [];
-        foreach (var (field, path) in networks[false].Where(one => file.Errors.All(error => error.Field != one.Field)))
-        {
-            var (error, remark) = await NetworkTest.RunAsync(path, cancel);
-            var start = Path.GetFileName(path);
-            if (error is not null)
-            {
-                unusable.Add(path);
-                start += " cannot be trained";
-            }
+        // Skip fields that already have an error, such as a missing file.
+        var fields = networks[false]
+            .Where(one => file.Errors.All(error => error.Field != one.Field))
+            .DistinctBy(one => one.Value)
+            .ToList();
+        var tests = fields.ConvertAll(one => new NetworkTest(
+            one.Value,
+            NetworkFields.OnlyEvaluates(file.Spec, one.Value) ? NetworkUse.Evaluation : NetworkUse.Training
+        ));
 
-            var lines = (error ?? remark).Split(
-                '\n',
-                StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries
-            );
-            found.AddRange(lines.Select(line => new NetworkFinding(field, $"{start}: {line}", error is not null)));
+        // If the file has other errors, its settings can't be used. The user still sees the errors of the tests.
+        var (comparison, omission) =
+            file.Errors.Count == 0 ? await PrepareComparisonAsync(file, devices ?? DeviceChoice.All, cancel) : default;
+        var report = await NetworkInspection.RunAsync(tests, comparison, cancel);
+        List<NetworkFinding> found =
+        [
+            .. fields.Zip(report.Verdicts).SelectMany(one => Describe(one.First.Field, one.First.Value, one.Second)),
+            .. report.Findings,
+        ];
+        if (report.Failure is { } failure)
+        {
+            found.Add(new("trial.model", $"can't check the custom networks: {failure}", IsError: true));
         }
 
-        // If the file has other errors, its settings can't be used. The user still sees the errors of the tests above.
-        if (file.Errors.Count == 0)
+        if (omission is not null)
         {
-            var (misfits, failure) = await NetworkComparison.RunAsync(
-                SweepDefaults.Apply(file.Spec),
-                unusable,
-                devices ?? DeviceChoice.All,
-                dataRoot: null,
-                cancel
-            );
-            found.AddRange(
-                failure is null ? misfits : [new("trial.model", $"can't check the custom networks: {failure}", true)]
-            );
+            found.Add(NetworkFinding.NotTriedOnGpu(omission));
         }
 
         // The comparison repeats some errors of the tests.
@@ -77,40 +73,57 @@ internal static class NetworkCheck
         return file.With(violations[true], violations[false]);
     }
 
-    public static Command CreateTestCommand(Invocation invoke, string name) =>
-        CreateChildCommand(name, invoke, (files, _) =>
-            files.SelectMany(file => NetworkTest.RunHere(file, name == NetworkTest.OutlineCommand))
-        );
-
-    public static Command CreateCompareCommand(Invocation invoke) =>
-        CreateChildCommand(NetworkComparison.Command, invoke, (unusable, devices) =>
-            NetworkComparison.RunHere(SweepSpec.Parser.ParseFrom(Console.OpenStandardInput()), [.. unusable], devices)
-        );
-
-    /// <summary>Creates a hidden command for a child process, which takes networks and prints lines.</summary>
-    private static Command CreateChildCommand(
-        string name,
-        Invocation invoke,
-        Func<string[], DeviceChoice, IEnumerable<string>> run
-    )
+    /// <summary>Creates the hidden command that the child process of a <see cref="NetworkInspection"/> runs.</summary>
+    public static Command CreateChildCommand(Invocation invoke)
     {
-        var networks = new Argument<string[]>("networks") { Arity = ArgumentArity.ZeroOrMore };
         var command = new Subcommand(
-            name,
+            NetworkInspection.Command,
             Computes.Always,
             "Used by divco itself, to try networks in a separate process."
         )
         {
-            networks,
-            Arguments.OneDevice,
+            Hidden = true,
         };
-        command.Hidden = true;
-        return command.WithAction(invoke, (arguments, terminal, _) =>
+        return command.WithAction(invoke, (_, terminal, _) =>
         {
-            run(arguments.GetValue(networks) ?? [], arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All)
-                .ToList()
-                .ForEach(terminal.Out.WriteLine);
+            terminal.Out.WriteLine(NetworkInspection.RunHere(Console.OpenStandardInput()));
             return Task.FromResult(ExitCode.Ok);
         });
+    }
+
+    /// <returns>The comparison, and the reason why it uses no GPU. The reason is null if it uses one, or if that makes no difference.</returns>
+    private static async Task<(NetworkComparison?, string?)> PrepareComparisonAsync(
+        SweepFile file,
+        DeviceChoice devices,
+        CancellationToken cancel
+    )
+    {
+        var sweep = SweepDefaults.Apply(file.Spec);
+        var (slots, unused, omission) = await LocalMachine.FindAsync(devices, cancel);
+        var gpu = slots.Count > 0 ? slots[0].Gpu : null;
+        if (
+            gpu is null
+            && devices.DependsOnGpus
+            && NetworkComparison.SelectTrials(sweep).Any(trial => trial.Precision == "bf16")
+        )
+        {
+            omission ??=
+                $"{unused ?? "this machine has none"}; GPUs choose other types in bf16; if GPUs will train them, run divco validate there";
+        }
+
+        // Networks with a hash are on a server, which checks them itself.
+        var uploads = NetworkFields.ValuesIn(sweep).Select(network => network.Value).Where(NetworkFields.IsUpload);
+        var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        return (new(sweep, gpu, dataRoot) { Unusable = [.. uploads] }, omission);
+    }
+
+    private static IEnumerable<NetworkFinding> Describe(string field, string path, NetworkVerdict verdict)
+    {
+        var name = Path.GetFileName(path);
+        var errors = verdict.Error?.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+            ?? [];
+        return errors
+            .Select(line => new NetworkFinding(field, $"{name} cannot be trained: {line}", IsError: true))
+            .Concat(verdict.Warnings.Select(line => new NetworkFinding(field, $"{name}: {line}", IsError: false)));
     }
 }

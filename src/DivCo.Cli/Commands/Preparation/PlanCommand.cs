@@ -74,7 +74,6 @@ internal static class PlanCommand
                 $"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}",
                 .. plan.Explanations,
                 .. advice.Select(one => $"{one}"),
-                .. !hasGpus && SpeedAdvice.Instructions is { } instructions ? [instructions] : (string[])[],
             ]
         );
     }

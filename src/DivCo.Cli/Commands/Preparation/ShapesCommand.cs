@@ -1,4 +1,6 @@
 using System.CommandLine;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Commands;
@@ -24,6 +26,12 @@ internal static class ShapesCommand
     {
         Description = "Write the first batch of one shard, as your own step gets it, to this safetensors file",
         HelpName = "file",
+    };
+
+    public static readonly Option<string?> ForRun = new("--for-run")
+    {
+        Description = "Before you export, also check that divco run would get its devices and this results folder",
+        HelpName = "folder",
     };
 
     /// <summary>Stands for a network that doesn't exist yet. The rules take it for the hash of a file on a server.</summary>
@@ -55,6 +63,17 @@ internal static class ShapesCommand
 
         // The command that trains the sweep prints the warnings.
         var spec = SweepDefaults.Apply(SpecInput.Read(file.With(searched, []) with { Warnings = [] }, terminal));
+        if (arguments.GetValue(ForRun) is { } results && SlurmJob.Current is null)
+        {
+            var machine = await LocalMachine.ResolveDevicesAsync(
+                arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All,
+                terminal,
+                cancel
+            );
+            RunCommand.CheckDevices(spec, machine.Count, $"--devices {machine}");
+            ResultsFolder.ThrowIfUsed(results);
+        }
+
         var first = NetworkComparison.SelectTrials(spec).First();
         var config = TrainingConfig.Parse(first, path => path);
         var model = config.Model;

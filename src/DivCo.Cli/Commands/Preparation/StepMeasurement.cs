@@ -30,6 +30,11 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             throw new TorchUnusableException(error ?? "this machine has no device to train on");
         }
 
+        if (devices[0].Gpu is null)
+        {
+            CpuInstructions.Select(hardwareClass: null); // as in a new divco run
+        }
+
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {

@@ -9,6 +9,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Rules;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -258,7 +259,7 @@ internal static class EvaluateCommand
         }
 
         var path = Path.GetFullPath(file);
-        return await NetworkTest.RunAsync(path, cancel) is ({ } error, _)
+        return await new NetworkTest(path, NetworkUse.Evaluation).FindErrorAsync(cancel) is { } error
             ? throw new CommandException(
                 ExitCode.Failed,
                 [.. error.Split('\n').Select(line => $"{option.Name} {file}: {line}")]

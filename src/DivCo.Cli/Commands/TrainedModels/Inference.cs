@@ -10,6 +10,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Export;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -30,7 +31,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         CancellationToken cancel
     )
     {
-        var (device, runner) = await OpenDeviceAsync(arguments, terminal, cancel);
+        var isOnGpu = false;
         try
         {
             return await OfflineCheckpoint.UseAsync(arguments, terminal, TestAndUse, cancel);
@@ -43,7 +44,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
                 "nothing that was computed since then is kept; free the GPU's memory, or use --devices cpu"
             );
         }
-        catch (Exception e) when (e is ExternalException or TrainingConfigException && device != ComputeDevice.Cpu)
+        catch (Exception e) when (e is ExternalException or TrainingConfigException && isOnGpu)
         {
             throw new CommandException(
                 ExitCode.Failed,
@@ -54,11 +55,16 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
 
         void TestAndUse(OfflineCheckpoint checkpoint)
         {
+            // With the instructions of the training, images and metrics have the bits that the trial has reported.
+            CpuInstructions.Select(checkpoint.Manifest.HardwareClass);
+            var (device, runner) = OpenDeviceAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
+            isOnGpu = device != ComputeDevice.Cpu;
+
             // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network. Only what makes samples is compiled.
             if (
                 (checkpoint.Config.Step?.File ?? checkpoint.Config.Model.Generator) is { } file
-                && NetworkTest.RunAsync(file, cancel, NetworkTest.OutlineCommand).GetAwaiter().GetResult()
-                    is ({ } error, _)
+                && new NetworkTest(file, NetworkUse.Outline).FindErrorAsync(cancel).GetAwaiter().GetResult()
+                    is { } error
             )
             {
                 throw new CommandException(

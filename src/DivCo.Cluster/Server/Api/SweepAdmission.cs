@@ -205,8 +205,7 @@ internal sealed class SweepAdmission(
     {
         const string Unchecked =
             "trial.model: the server couldn't finish its check of the networks; to see their warnings, run divco validate";
-        var networks = NetworkFields.ValuesIn(spec).Select(network => network.Value).Distinct().ToList();
-        if (networks.Count == 0)
+        if (!NetworkFields.ValuesIn(spec).Any())
         {
             return [];
         }
@@ -221,38 +220,25 @@ internal sealed class SweepAdmission(
         try
         {
             // If the comparison itself fails, the trials report the problems when they start.
-            var (found, failure) = await NetworkChecks.Run(
-                () =>
-                    NetworkComparison.RunAsync(
-                        NetworkFields.ReplaceValues(spec, options.NetworkFile),
-                        unusable: [],
-                        FindWorkingGpu() is { } gpu ? DeviceChoice.Cuda([gpu.Number]) : DeviceChoice.Cpu(1),
-                        options.DataRoot,
-                        limit.Token
-                    ),
+            var comparison = new NetworkComparison(spec, FindWorkingGpu(), options.DataRoot)
+            {
+                Locate = options.NetworkFile,
+            };
+            var (_, found, failure) = await NetworkChecks.Run(
+                () => NetworkInspection.RunAsync([], comparison, limit.Token),
                 limit.Token
             );
             Refuse([
                 .. found
                     .Where(finding => finding.IsError)
-                    .Select(finding => new Violation(finding.Field, WithNames(finding.Message))),
+                    .Select(finding => new Violation(finding.Field, finding.Message)),
             ]);
-            return failure is null ? [.. found.Select(one => $"{one.Field}: {WithNames(one.Message)}")] : [Unchecked];
+            return failure is null ? [.. found.Select(one => $"{one.Field}: {one.Message}")] : [Unchecked];
         }
         catch (OperationCanceledException) when (!call.IsCancellationRequested)
         {
             return [Unchecked];
         }
-
-        // The messages name the files by their hashes, which mean nothing to the caller.
-        string WithNames(string message) =>
-            networks.Aggregate(message, (text, network) =>
-                text.Replace(
-                    Path.GetFileName(options.NetworkFile(network)),
-                    UploadName.Split(network).Name,
-                    StringComparison.Ordinal
-                )
-            );
     }
 
     /// <summary>Returns the first GPU of this server that no fault has set aside. Null if there is none.</summary>

@@ -7,6 +7,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Rules;
+using DivCo.Training.Tasks.Exported;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -191,12 +192,8 @@ internal sealed class TransferService(
                 throw ApiErrors.Refused("a pack of the list is missing; send the packs first");
             }
 
-            // The test runs in another process, because libtorch aborts if it can't compile the network.
-            if (
-                !isPack
-                && !isList
-                && await NetworkChecks.Run(() => NetworkTest.RunAsync(path, cancel), cancel) is ({ } problem, _)
-            )
+            var test = new NetworkTest(path, header.OnlyEvaluates ? NetworkUse.Evaluation : NetworkUse.Training);
+            if (!isPack && !isList && await NetworkChecks.Run(() => test.FindErrorAsync(cancel), cancel) is { } problem)
             {
                 var reasons = problem.Replace("\n", "; also, ", StringComparison.Ordinal);
                 throw ApiErrors.Refused($"{Violation.Shorten(header.File)} cannot be trained: {reasons}");

@@ -21,31 +21,43 @@ internal sealed partial class FileStamps(Func<string, bool> mayLackChangeTime)
         : this(path => Status(path, out var status) == 0 && _withoutChangeTime.Contains(status.Type)) { }
 
     /// <summary>Returns the stamp of an image or a pair. Thread-safe.</summary>
-    public UInt128 Compute(ImageFile file)
-    {
-        var text = string.Concat(file.Paths.Select(Describe));
-        return XxHash128.HashToUInt128(MemoryMarshal.AsBytes(text.AsSpan()));
-    }
+    public UInt128 Compute(ImageFile file) =>
+        file.Target is null ? Compute(file.Path) : Hash([Compute(file.Path), Compute(file.Target)]);
 
-    private static string HashContent(string path)
+    private static UInt128 Hash<T>(ReadOnlySpan<T> values)
+        where T : unmanaged => XxHash128.HashToUInt128(MemoryMarshal.AsBytes(values));
+
+    private static UInt128 HashContent(string path)
     {
         try
         {
-            return $"{XxHash128.HashToUInt128(ImageScan.ReadBytes(path))}";
+            return XxHash128.HashToUInt128(ImageScan.ReadBytes(path));
         }
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {
-            return "unreadable"; // reading the images reports why
+            return 0; // reading the images reports why
         }
     }
 
-    private string Describe(string path)
+    private UInt128 Compute(string path)
     {
         var version = FileVersion.Of(path);
         var needsContent =
             version is { IsFile: true, HasOneTime: true }
             && _devices.GetOrAdd(version.Device, _ => mayLackChangeTime(path));
-        return needsContent ? $"{path}\0{HashContent(path)}\n" : $"{path}\0{version}\n";
+
+        // The device is left out, because it differs between the machines that mount the file.
+        var stamp = needsContent
+            ? HashContent(path)
+            : Hash([
+                (long)version.Inode,
+                version.Length,
+                version.ChangedSeconds,
+                version.ChangedNanoseconds,
+                version.ModifiedSeconds,
+                version.ModifiedNanoseconds,
+            ]);
+        return Hash([Hash(path.AsSpan()), stamp]);
     }
 
     [LibraryImport("libc", EntryPoint = "statfs", StringMarshalling = StringMarshalling.Utf8)]

@@ -1,8 +1,12 @@
+using System.IO.Enumeration;
+
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>A folder with the names of its files and subfolders. The names are read only once, when they are first needed.</summary>
 internal sealed class FolderTree(string path)
 {
+    private static readonly EnumerationOptions _allEntries = new() { AttributesToSkip = 0, IgnoreInaccessible = false };
+
     private readonly Lazy<Names> _names = new(() => Read(path));
 
     public string Path => path;
@@ -44,9 +48,14 @@ internal sealed class FolderTree(string path)
     {
         try
         {
-            var files = Directory.GetFiles(path);
+            var entries = new FileSystemEnumerable<(string Path, bool IsFolder)>(
+                path,
+                (ref entry) => (entry.ToSpecifiedFullPath(), entry.IsDirectory),
+                _allEntries
+            ).ToLookup(entry => entry.IsFolder, entry => entry.Path);
+            var files = entries[false].ToArray();
             Array.Sort(files, StringComparer.Ordinal);
-            var folders = Array.FindAll(Directory.GetDirectories(path), folder => !LeadsUp(folder));
+            var folders = entries[true].Where(folder => !LeadsUp(folder)).ToArray();
             Array.Sort(folders, StringComparer.Ordinal);
             var all = folders.ToLookup(
                 folder => FileKinds.IsSystemFolder(System.IO.Path.GetFileName(folder)),

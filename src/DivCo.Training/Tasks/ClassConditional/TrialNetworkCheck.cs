@@ -25,9 +25,7 @@ public static class TrialNetworkCheck
     )
     {
         var model = config.Model;
-        var (condition, hasAttributes) = config.Unpaired is null
-            ? DatasetCatalog.DescribeCondition(config, dataRoot)
-            : (model.ImageSize.Shape(model.Channels), false);
+        var (condition, hasAttributes) = DescribeCondition(config, dataRoot);
         var hasOneRow = config.BatchSize == config.DataShards;
         var place = (device ?? ComputeDevice.Cpu).WithPrecision(config.Precision);
         using var terms = new DiversityTerms(config);
@@ -120,4 +118,17 @@ public static class TrialNetworkCheck
             }
         }
     }
+
+    /// <summary>Returns a text with everything that <see cref="Run"/> reads from the data set.</summary>
+    /// <inheritdoc cref="Run" path="/exception"/>
+    public static string DescribeData(TrainingConfig config, string? dataRoot)
+    {
+        var (shape, hasAttributes) = DescribeCondition(config, dataRoot);
+        return $"[{string.Join(", ", shape)}] {hasAttributes}";
+    }
+
+    private static (long[] Shape, bool HasAttributes) DescribeCondition(TrainingConfig config, string? dataRoot) =>
+        config.Unpaired is null
+            ? DatasetCatalog.DescribeCondition(config, dataRoot)
+            : (config.Model.ImageSize.Shape(config.Model.Channels), false);
 }

@@ -326,10 +326,7 @@ internal sealed class ExportedNetwork
         var call = new Arguments(parameters, written, _form.Apply(inputs));
         var masks = isTraining
             ? statistics.Masks ?? []
-            : Array.ConvertAll(
-                RandomLayer.DrawForEvaluation(RandomLayers, statistics.Latents, inputs[0].shape[0]),
-                _device.Upload
-            );
+            : RandomLayer.DrawForEvaluation(RandomLayers, _device, statistics.Latents, inputs[0].shape[0]);
         var function = isTraining ? TorchScriptWriter.Training : TorchScriptWriter.Evaluation;
         var outputs = (Tensor[])
             _functions.Value.invoke(function, [.. _arguments.Select(argument => argument(call)), .. masks]);
@@ -370,11 +367,6 @@ internal sealed class ExportedNetwork
             );
         }
     }
-
-    /// <summary>Draws the random numbers of all layers for one training call, in host memory.</summary>
-    /// <inheritdoc cref="RandomLayer.Draw" path="/param"/>
-    public Tensor[] Draw(PhiloxStream stream, int time, IReadOnlyList<SampleRow> rows) =>
-        [.. RandomLayers.Select((layer, number) => layer.Draw(stream, number, time, rows))];
 
     /// <inheritdoc cref="NodeOrigin.FindLayer"/>
     public string FindLayer(ExternalException error) => NodeOrigin.FindLayer(_graph, error);

@@ -13,38 +13,46 @@ namespace DivCo.Training.Tasks.Exported;
 public static class NetworkCheck
 {
     private const int UnknownSide = 32;
-    private static readonly int[] _rows = [2, 5];
+    private const int FewRows = 2;
+
+    /// <summary>A second size of the batch. Few layers have this size, so it doesn't fit by accident.</summary>
+    private const int MoreRows = 5;
 
     /// <summary>
     /// Calls an exported network with batches of different sizes, and checks the results. Tests all versions of the compiled network: for CPUs
     /// and for GPUs, with and without second derivatives.
     /// </summary>
     /// <param name="path">Path of a file written by <c>torch.export.save</c>.</param>
-    /// <param name="isOutline">
-    /// True for a checkpoint's copy of a network. Its parameters are zeros, so its results aren't checked: spectral norm divides by zero then.
-    /// </param>
     /// <returns>
     /// The reason why GPUs can't train the network, worded like the message of <see cref="ExportedNetworkException"/>. Null if GPUs can train it.
     /// </returns>
     /// <exception cref="ExportedNetworkException">The network can't be trained. The message says why and what to do.</exception>
-    public static string? Run(string path, bool isOutline = false)
+    public static string? Run(string path, NetworkUse use = NetworkUse.Training)
     {
         var archive = ExportedArchive.Read(path);
         var network = new ExportedNetwork(archive, "network", ComputeDevice.Cpu);
-        Run(network, isOutline, _rows);
+        var isTrained = use == NetworkUse.Training && !network.IsMetric;
+        if (isTrained)
+        {
+            TryTraining(network, FewRows);
+            TryEvaluation(network, MoreRows, checksValues: false);
+        }
+        else
+        {
+            TryEvaluation(network, FewRows, checksValues: use != NetworkUse.Outline);
+        }
+
         try
         {
             // The versions for GPUs also run on the CPU, so they can be tested here.
             HashSet<string> tested = [network.TorchScript];
-            foreach (var (isForGpus, isForR1) in ((bool, bool)[])[(false, true), (true, false)])
+            foreach (var (isForGpus, isForR1) in ((bool, bool)[])[(false, isTrained), (true, false)])
             {
-                if (tested.Add(TorchScriptWriter.Write(archive.Program.GraphModule.Graph, isForGpus, isForR1)))
+                var script = TorchScriptWriter.Write(archive.Program.GraphModule.Graph, isForGpus, isForR1);
+                _ = CompiledScripts.Get(script).Value;
+                if (isTrained && tested.Add(script))
                 {
-                    Run(
-                        new ExportedNetwork(archive, "network", ComputeDevice.Cpu, false, isForGpus, isForR1),
-                        isOutline,
-                        _rows
-                    );
+                    TryTraining(new(archive, "network", ComputeDevice.Cpu, false, isForGpus, isForR1), FewRows);
                 }
             }
 
@@ -57,7 +65,7 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Tests whether a network that passed <see cref="Run(string, bool)"/> also works with a single row. Networks with batch norm after a linear layer fail
+    /// Tests whether a network that passed <see cref="Run"/> also works with a single row. Networks with batch norm after a linear layer fail
     /// this test.
     /// </summary>
     /// <exception cref="ExportedNetworkException">The network doesn't work with one row. The message says why and what to do.</exception>
@@ -65,7 +73,7 @@ public static class NetworkCheck
     {
         try
         {
-            Run(new ExportedNetwork(ExportedArchive.Read(path), "network", ComputeDevice.Cpu), isOutline: false, 1);
+            TryTraining(new ExportedNetwork(ExportedArchive.Read(path), "network", ComputeDevice.Cpu), rows: 1);
         }
         catch (ExportedNetworkException e)
         {
@@ -77,7 +85,7 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run(string, bool)"/>. A generator also makes
+    /// Runs the forward and backward passes of a training step with a network that passed <see cref="Run"/>. A generator also makes
     /// sample images.
     /// </summary>
     /// <param name="network">A network that a task has opened on <paramref name="device"/>.</param>
@@ -92,7 +100,7 @@ public static class NetworkCheck
             return;
         }
 
-        var rows = _rows[0];
+        var rows = FewRows;
         try
         {
             WithState(network, device, rows, Train);
@@ -103,7 +111,7 @@ public static class NetworkCheck
             [
                 "use other operators there",
                 withR1 ? "set r1: 0" : null,
-                isBf16 ? "use precision: float32" : null,
+                isBf16 ? "use precision: tf32" : null,
                 device.IsCpu || withR1 ? null : "train on CPUs (--devices cpu)",
             ];
             throw new ExportedNetworkException(
@@ -147,7 +155,7 @@ public static class NetworkCheck
         }
     }
 
-    /// <summary>Runs a metric that passed <see cref="Run(string, bool)"/> on a device.</summary>
+    /// <summary>Runs a metric that passed <see cref="Run"/> on a device.</summary>
     /// <inheritdoc cref="RunLikeTraining" path="/exception"/>
     internal static void RunMetric(ExportedMetric metric, ComputeDevice device)
     {
@@ -155,7 +163,7 @@ public static class NetworkCheck
         using var scope = NewDisposeScope();
         var inputs = network
             .TaskInputs.DistinctBy(input => input.Name)
-            .ToDictionary(input => input.Name, input => CreateInput([_rows[0], .. input.Shape], device).abs());
+            .ToDictionary(input => input.Name, input => CreateInput([FewRows, .. input.Shape], device).abs());
         try
         {
             _ = metric.Sum(inputs);
@@ -170,7 +178,7 @@ public static class NetworkCheck
     }
 
     /// <summary>
-    /// Returns the names of the parameters that no gradient reaches, in a network that passed <see cref="Run(string, bool)"/>. Only the graph
+    /// Returns the names of the parameters that no gradient reaches, in a network that passed <see cref="Run"/>. Only the graph
     /// decides: a gradient that happens to be 0, as behind a gate that starts closed, counts as a gradient.
     /// </summary>
     /// <exception cref="ExportedNetworkException">libtorch refuses an operator.</exception>
@@ -180,7 +188,7 @@ public static class NetworkCheck
         var archive = ExportedArchive.Read(path);
         var variant = GraphVariant.WithoutZeroGradients(archive);
         var network = new ExportedNetwork(archive, Prefix, ComputeDevice.Cpu, variant: variant);
-        var rows = _rows[0];
+        var rows = FewRows;
         List<string> untrained = [];
         WithState(network, ComputeDevice.Cpu, rows, (parameters, statistics) =>
         {
@@ -205,23 +213,32 @@ public static class NetworkCheck
         return untrained.ConvertAll(name => name[(Prefix.Length + 1)..]);
     }
 
-    private static void Run(ExportedNetwork network, bool isOutline, params int[] counts)
-    {
-        foreach (var rows in counts)
+    /// <summary>Calls a network twice in training mode, and computes a gradient.</summary>
+    private static void TryTraining(ExportedNetwork network, int rows) =>
+        TryOnCpu(network, rows, (parameters, statistics) => CheckTraining(network, parameters, statistics, rows));
+
+    /// <summary>Calls a network once in evaluation mode.</summary>
+    private static void TryEvaluation(ExportedNetwork network, int rows, bool checksValues) =>
+        TryOnCpu(network, rows, (parameters, statistics) =>
         {
-            try
-            {
-                WithState(network, ComputeDevice.Cpu, rows, (parameters, statistics) =>
-                    Try(network, parameters, statistics, rows, isOutline)
-                );
-            }
-            catch (ExternalException e)
-            {
-                throw new ExportedNetworkException(
-                    $"{network.FindLayer(e)} fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(e)}",
-                    e
-                );
-            }
+            // Cross entropy, for example, refuses negative targets.
+            var inputs = CreateInputs(network, rows).Select(input => network.IsMetric ? input.abs() : input);
+            var outputs = CallWithoutWrites(network, parameters, new(statistics.Kept, Result: null), [.. inputs]);
+            CheckOutputs(network, outputs, rows, checksValues);
+        });
+
+    private static void TryOnCpu(ExportedNetwork network, int rows, Action<FlatTensors, CallBuffers> test)
+    {
+        try
+        {
+            WithState(network, ComputeDevice.Cpu, rows, test);
+        }
+        catch (ExternalException e)
+        {
+            throw new ExportedNetworkException(
+                $"{network.FindLayer(e)} fails when called with {rows} {(rows == 1 ? "row" : "rows")}: {Quote(e)}",
+                e
+            );
         }
     }
 
@@ -239,29 +256,16 @@ public static class NetworkCheck
         using var changes = buffers is null ? null : new FlatTensors(buffers.Layout, device);
         using var scope = NewDisposeScope();
         SampleRow[] samples = [.. Enumerable.Range(0, rows).Select(row => new SampleRow(row, SampleRow.Query))];
-        var stream = new PhiloxStream(0, StreamPurpose.GeneratorDropout);
-        var masks = Array.ConvertAll(network.Draw(stream, time: 0, samples), device.Upload);
+        var addresses = device.Upload(RandomLayer.CreateAddresses(StreamPurpose.GeneratorDropout, time: 0, samples));
+        var masks = RandomLayer.Draw(network.RandomLayers, device, seed: 0, addresses);
         test(parameters, new CallBuffers(buffers, changes) { Masks = masks.Length == 0 ? null : masks });
     }
 
-    private static void Try(
-        ExportedNetwork network,
-        FlatTensors parameters,
-        CallBuffers statistics,
-        int rows,
-        bool isOutline
-    )
+    private static void CheckTraining(ExportedNetwork network, FlatTensors parameters, CallBuffers statistics, int rows)
     {
         var inputs = CreateInputs(network, rows);
-
-        // Cross entropy, for example, refuses negative targets.
-        inputs = network.IsMetric ? Array.ConvertAll(inputs, input => input.abs()) : inputs;
         var outputs = CallWithoutWrites(network, parameters, statistics, inputs);
-        if (
-            !isOutline
-            && statistics.Result is { } changes
-            && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0]
-        )
+        if (statistics.Result is { } changes && !ComputeDevice.Read<bool>(changes.Buffer.isfinite().all())[0])
         {
             throw new ExportedNetworkException(
                 rows == 1
@@ -270,13 +274,34 @@ public static class NetworkCheck
             );
         }
 
+        CheckOutputs(network, outputs, rows, checksValues: true);
         var again = network.Call(parameters.Leaves, statistics, inputs);
-        _ = network.Call(parameters.Constants, statistics with { Result = null, Masks = null }, inputs);
-        if (isOutline)
+        for (var i = 0; i < outputs.Length; i++)
         {
-            return;
+            if (!ComputeDevice.Read<bool>(outputs[i].eq(again[i]).all())[0])
+            {
+                throw new ExportedNetworkException(
+                    $"its output {i + 1} differs between two calls with the same inputs; use only latents, dropout, torch.randn and torch.rand for randomness"
+                );
+            }
         }
 
+        Tensor[] leaves = [.. parameters.Leaves.Values];
+        if (outputs[0].requires_grad)
+        {
+            autograd.backward(outputs[0].sum(), inputs: leaves);
+        }
+
+        if (Array.TrueForAll(leaves, leaf => leaf.grad is null))
+        {
+            throw new ExportedNetworkException(
+                "no gradient reaches its parameters; export it without torch.no_grad() and detach()"
+            );
+        }
+    }
+
+    private static void CheckOutputs(ExportedNetwork network, Tensor[] outputs, int rows, bool checksValues)
+    {
         for (var i = 0; i < outputs.Length; i++)
         {
             var (output, shape) = (outputs[i], network.Outputs[i]);
@@ -291,32 +316,12 @@ public static class NetworkCheck
                 );
             }
 
-            if (!ComputeDevice.Read<bool>(output.isfinite().all())[0])
+            if (checksValues && !ComputeDevice.Read<bool>(output.isfinite().all())[0])
             {
                 throw new ExportedNetworkException(
                     $"its output {i + 1} isn't finite with the weights in the file; export it with other weights"
                 );
             }
-
-            if (!ComputeDevice.Read<bool>(output.eq(again[i]).all())[0])
-            {
-                throw new ExportedNetworkException(
-                    $"its output {i + 1} differs between two calls with the same inputs; use only latents, dropout, torch.randn and torch.rand for randomness"
-                );
-            }
-        }
-
-        Tensor[] leaves = [.. parameters.Leaves.Values];
-        if (!network.IsMetric && outputs[0].requires_grad)
-        {
-            autograd.backward(outputs[0].sum(), inputs: leaves);
-        }
-
-        if (!network.IsMetric && Array.TrueForAll(leaves, leaf => leaf.grad is null))
-        {
-            throw new ExportedNetworkException(
-                "no gradient reaches its parameters; export it without torch.no_grad() and detach()"
-            );
         }
     }
 

@@ -16,11 +16,18 @@ namespace DivCo.Training.Tasks.Exported;
 /// <param name="Repeats">Number of entries along <paramref name="Axis"/> for each row of the batch.</param>
 internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, int Repeats)
 {
-    /// <summary>
-    /// Each draw has its own index in the random stream. This many lower bits of the index are the latent's number within the sample, and the upper
-    /// bits are the layer's number.
-    /// </summary>
-    private const int RowBits = 12;
+    /// <summary>The most numbers of all layers, for one row.</summary>
+    private const int MaxNumbers = 1 << 30;
+
+    /// <summary>The index of the vector that all rows share. No latent of a sample has this number.</summary>
+    private const int SharedIndex = 1 << 23;
+
+    /// <summary>Number of the layer's numbers for one row.</summary>
+    private int Length => Repeats * (int)Sizes.Aggregate(1L, (product, size) => product * size);
+
+    /// <summary>The layer's part of a row's random vector. Each part is aligned like a tensor of its own.</summary>
+    private int AlignedLength =>
+        (Length + TensorLayout.Alignment - 1) / TensorLayout.Alignment * TensorLayout.Alignment;
 
     /// <summary>True if the layer needs its numbers in evaluation too.</summary>
     public bool IsNoise => Noise is not null;
@@ -39,7 +46,15 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
         [
             .. graph.Inputs.Select(input => graph.SizesOf(input).FirstOrDefault()?.AsExpr).OfType<SizeExpression>(),
         ];
-        return [.. FindIn(graph)];
+        var layers = FindIn(graph).ToList();
+        var numbers = layers.Sum(layer =>
+            layer.Sizes.Aggregate((double)layer.Repeats, (product, size) => product * size)
+        );
+        return numbers <= MaxNumbers
+            ? layers
+            : throw new ExportedNetworkException(
+                $"it draws {numbers:G3} random numbers at once, but at most {MaxNumbers} are allowed; use smaller tensors, or fewer rows in a shard"
+            );
 
         IEnumerable<RandomLayer> FindIn(Graph part) =>
             part.Nodes.SelectMany(node =>
@@ -60,8 +75,13 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
     /// and <c>divco generate</c>, and different latents get independent noise.
     /// </summary>
     /// <param name="latents">[count, latent dim]. Null to give all rows the same noise.</param>
-    /// <returns>A tensor for each layer with noise, in host memory.</returns>
-    public static Tensor[] DrawForEvaluation(IReadOnlyList<RandomLayer> layers, Tensor? latents, long count)
+    /// <returns>A tensor for each layer with noise, on the device.</returns>
+    public static Tensor[] DrawForEvaluation(
+        IReadOnlyList<RandomLayer> layers,
+        ComputeDevice device,
+        Tensor? latents,
+        long count
+    )
     {
         if (!layers.Any(layer => layer.IsNoise))
         {
@@ -71,8 +91,8 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
         var rows = latents is { shape: [_, > 0 and var length] }
             ? [.. ComputeDevice.Read<float>(latents.to(float32)).Chunk((int)length).Select(RowOf)]
             : new SampleRow[count];
-        var stream = new PhiloxStream(seed: 0, StreamPurpose.EvaluationNoise);
-        return [.. layers.Where(layer => layer.IsNoise).Select((layer, i) => layer.Draw(stream, i, time: 0, rows))];
+        var addresses = device.Upload(CreateAddresses(StreamPurpose.EvaluationNoise, time: 0, rows));
+        return Draw([.. layers.Where(layer => layer.IsNoise)], device, seed: 0, addresses);
 
         static SampleRow RowOf(float[] latent) =>
             new(
@@ -81,31 +101,43 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
             );
     }
 
-    /// <summary>Draws the layer's numbers for one call of the network.</summary>
-    /// <param name="number">The layer's number in the network.</param>
+    /// <summary>Returns the addresses for <see cref="Draw"/>, in host memory.</summary>
     /// <param name="time">Number of the batch since the start of the trial.</param>
     /// <param name="rows">The sample and the latent that each row of the call belongs to.</param>
-    public Tensor Draw(PhiloxStream stream, int number, int time, IReadOnlyList<SampleRow> rows)
+    public static Tensor CreateAddresses(StreamPurpose purpose, int time, IEnumerable<SampleRow> rows) =>
+        DeviceNoise.CreateAddresses(purpose, time, [(0, SharedIndex), .. rows.Select(row => (row.Sample, row.Number))]);
+
+    /// <summary>Draws the numbers of one call on its device. The layers get parts of the same vectors, because a draw takes a GPU a hundred kernels.</summary>
+    /// <param name="addresses">On the device. The first one is for the layers whose numbers all rows share. Each further one is for a row.</param>
+    /// <returns>A tensor for each layer.</returns>
+    public static Tensor[] Draw(IReadOnlyList<RandomLayer> layers, ComputeDevice device, ulong seed, Tensor addresses)
     {
-        rows = Axis < 0 ? [default] : rows;
-        var length = Repeats * checked((int)Sizes.Aggregate(1L, (product, size) => product * size));
-        var drawn = new HostTensor<float>([rows.Count * Repeats, .. Sizes]);
-        var values = drawn.Values;
-        for (var i = 0; i < rows.Count; i++)
+        using var scope = NewDisposeScope();
+        var drawn = new Tensor[layers.Count];
+        foreach (var group in layers.Index().GroupBy(layer => layer.Item.Axis < 0))
         {
-            var index = (number << RowBits) | rows[i].Number;
-            using var uniforms = new UniformBuffer(stream, time, rows[i].Sample, index, length);
-            for (var j = 0; j < length; j++)
+            var areShared = group.Key;
+            var vectors = areShared ? addresses.narrow(0, 0, 1) : addresses.narrow(0, 1, addresses.shape[0] - 1);
+            var uniforms = DeviceNoise.DrawUniforms(
+                device,
+                seed,
+                vectors,
+                group.Sum(layer => layer.Item.AlignedLength)
+            );
+            var offset = 0;
+            foreach (var (number, layer) in group)
             {
-                values[(i * length) + j] = (float)FromUniform(uniforms.Values[j]);
+                drawn[number] = layer.Arrange(layer.FromUniform(uniforms.narrow(1, offset, layer.Length)));
+                offset += layer.AlignedLength;
             }
         }
 
-        return Axis < 0 ? drawn.Tensor.squeeze(0) : drawn.Tensor.movedim([0], [Axis]).contiguous();
+        scope.MoveToOuter(drawn);
+        return drawn;
     }
 
     /// <summary>Converts uniform numbers in (0, 1) to the layer's numbers, on their device.</summary>
-    public Tensor FromUniform(Tensor uniforms)
+    private Tensor FromUniform(Tensor uniforms)
     {
         if (Noise is not null)
         {
@@ -118,13 +150,12 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
         return isKept.to(float32).mul_(kept);
     }
 
-    private double FromUniform(double uniform) =>
-        Noise switch
-        {
-            null => uniform < DroppedShare ? 0 : Kept,
-            { IsNormal: true } => NormalDistribution.Quantile(uniform),
-            _ => Math.Min(uniform, MathF.BitDecrement(1)), // float32 would round some numbers to 1
-        };
+    /// <summary>Returns the layer's numbers in the shape that the network needs.</summary>
+    /// <param name="numbers">[rows, <see cref="Length"/>].</param>
+    private Tensor Arrange(Tensor numbers) =>
+        Axis < 0
+            ? numbers.reshape(Sizes)
+            : numbers.reshape([numbers.shape[0] * Repeats, .. Sizes]).movedim([0], [Axis]).contiguous();
 
     /// <summary>Returns the shape of a layer's numbers. Attention drops its weights, of which each pair of a query and a key has one.</summary>
     private static IReadOnlyList<SymbolicInt> SizesOf(Graph graph, Node node) =>

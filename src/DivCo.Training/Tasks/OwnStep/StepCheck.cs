@@ -96,6 +96,21 @@ public static class StepCheck
         }
     }
 
+    /// <summary>Returns a text that identifies the rows that <see cref="Run"/> and <see cref="CheckHeldOut"/> read.</summary>
+    /// <inheritdoc cref="Run" path="/exception"/>
+    public static string DescribeData(TrainingConfig config, string? dataRoot)
+    {
+        var training = DatasetCatalog.Open(config, Split.Train, dataRoot).Sha256;
+        try
+        {
+            return $"{training} {DatasetCatalog.Open(config, Split.Test, dataRoot).Sha256}";
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            return training;
+        }
+    }
+
     /// <exception cref="DatasetException">The rows lack a tensor, or have it with another shape or type.</exception>
     internal static void Require(IEnumerable<TensorField> needed, IEnumerable<TensorField> rows)
     {
@@ -272,7 +287,7 @@ public static class StepCheck
         {
             var advice =
                 config.Precision == Precision.Bf16
-                    ? "call float() on its inputs, or use precision: float32"
+                    ? "call float() on its inputs, or use precision: tf32"
                     : "use other operators there";
             throw new ExportedNetworkException(
                 $"{NodeOrigin.FindLayer(method.Graph, e)} fails in {method.Name}: {ExportedNetworkException.Quote(e)}; {advice}",

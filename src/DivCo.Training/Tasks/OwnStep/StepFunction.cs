@@ -7,8 +7,8 @@ namespace DivCo.Training.Tasks.OwnStep;
 
 /// <summary>The inputs of one call of a step's method.</summary>
 /// <param name="Step">Number of completed steps, an int64 scalar on the device.</param>
-/// <param name="Draw">Returns the given count of uniform random numbers, on the device.</param>
-internal sealed record StepCall(Tensor Step, Func<int, Tensor> Draw)
+/// <param name="GetAddress">Returns the address of the call's random vector, on the device. See <see cref="DeviceNoise.CreateAddresses"/>.</param>
+internal sealed record StepCall(Tensor Step, ulong Seed, Func<Tensor> GetAddress)
 {
     /// <summary>Returns a tensor of the batch or of the sample, on the device. Null if the method takes none.</summary>
     public Func<StepInput, Tensor>? Data { get; init; }
@@ -19,13 +19,10 @@ internal sealed record StepCall(Tensor Step, Func<int, Tensor> Draw)
 /// <summary>A compiled method of a step. A call changes none of the step's tensors: the method writes to copies, and returns them.</summary>
 internal sealed class StepFunction
 {
-    private const int MaxDrawn = 1 << 30;
-
     private readonly StepTensors _tensors;
     private readonly Lazy<jit.CompilationUnit> _compiled;
     private readonly Func<StepCall, Tensor>[] _arguments;
-    private readonly List<(RandomLayer Layer, int Offset, int Length)> _draws = [];
-    private readonly int _drawn;
+    private readonly IReadOnlyList<RandomLayer> _randomLayers;
 
     /// <param name="trains">The networks whose weights get gradients.</param>
     /// <exception cref="ExportedNetworkException">The method uses an operator that isn't allowed on the device.</exception>
@@ -38,25 +35,12 @@ internal sealed class StepFunction
         var written = method.Writes.ToHashSet();
         _arguments = [.. method.Inputs.Select(input => CreateArgument(input, written.Contains(input.Name), trains))];
 
-        // All random numbers of a call are parts of one vector, because each draw takes a GPU more than a hundred kernels.
-        foreach (var layer in RandomLayer.Find(method.Graph))
-        {
-            var length = layer.Sizes.Aggregate(1.0, (product, size) => product * size);
-            if (_drawn + length > MaxDrawn)
-            {
-                throw new ExportedNetworkException(
-                    $"its method {method.Name} draws more than {MaxDrawn} random numbers; use fewer rows in a shard"
-                );
-            }
-
-            _draws.Add((layer, _drawn, (int)length));
-            _drawn += (int)Math.Ceiling(length / TensorLayout.Alignment) * TensorLayout.Alignment;
-        }
+        _randomLayers = RandomLayer.Find(method.Graph);
     }
 
     public StepMethod Method { get; }
 
-    public bool IsRandom => _draws.Count > 0;
+    public bool IsRandom => _randomLayers.Count > 0;
 
     /// <summary>Runs the method. The caller's dispose scope owns the tensors.</summary>
     /// <returns>A tensor for each of the method's results, and the new value of each tensor that it writes.</returns>
@@ -73,18 +57,8 @@ internal sealed class StepFunction
         return (outputs[..Method.Results.Count], outputs[Method.Results.Count..]);
     }
 
-    private IEnumerable<Tensor> Draw(StepCall call)
-    {
-        if (!IsRandom)
-        {
-            return [];
-        }
-
-        var uniforms = call.Draw(_drawn);
-        return _draws.Select(draw =>
-            draw.Layer.FromUniform(uniforms.narrow(0, draw.Offset, draw.Length).view(draw.Layer.Sizes))
-        );
-    }
+    private Tensor[] Draw(StepCall call) =>
+        IsRandom ? RandomLayer.Draw(_randomLayers, _tensors.Device, call.Seed, call.GetAddress()) : [];
 
     private Func<StepCall, Tensor> CreateArgument(StepInput input, bool isWritten, IReadOnlyList<string> trains)
     {

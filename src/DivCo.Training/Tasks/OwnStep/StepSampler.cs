@@ -91,15 +91,7 @@ internal sealed class StepSampler : IDisposable
     }
 
     private StepCall CreateCall(int step, ulong seed, int row, int draw, int index) =>
-        new(Device.From<long>([step]), count =>
-            DeviceNoise.DrawUniforms(
-                Device,
-                seed,
-                StreamPurpose.OwnSample,
-                Device.From<long>([draw]),
-                row,
-                index,
-                count
-            )
+        new(Device.From<long>([step]), seed, () =>
+            Device.Upload(DeviceNoise.CreateAddresses(StreamPurpose.OwnSample, draw, (row, index)))
         );
 }

@@ -55,13 +55,16 @@ internal sealed class StepTask : TrainingTask
     public StepCall CreateCall(int method, int shard)
     {
         var time = Inputs.GetOrCreate(nameof(StepCall.Step), step => [ComputeDevice.Cpu.From<long>([step])])[0];
-        return new StepCall(time, count =>
-            DeviceNoise.DrawUniforms(Device, Config.Seed, StreamPurpose.OwnStep, time, shard, method, count)
-        )
+        return new StepCall(time, Config.Seed, GetAddress)
         {
             Shard = shard,
             Data = input => GetBatch(shard).Tensors[_fields[input.Name]],
         };
+
+        Tensor GetAddress() =>
+            Inputs.GetOrCreate((StreamPurpose.OwnStep, method, shard), step =>
+                [DeviceNoise.CreateAddresses(StreamPurpose.OwnStep, step, (shard, method))]
+            )[0];
     }
 
     private Batch GetBatch(int shard) =>

@@ -24,7 +24,7 @@ public sealed class BadNetworkTests
         {
             File.WriteAllBytes(path, NetworkOutline.Read(ExportedNetworks.PathOf("discriminator.pt2")).Bytes.Span);
             Assert.Throws<ExportedNetworkException>(() => NetworkCheck.Run(path));
-            Assert.Null(NetworkCheck.Run(path, isOutline: true));
+            Assert.Null(NetworkCheck.Run(path, NetworkUse.Outline));
         }
         finally
         {

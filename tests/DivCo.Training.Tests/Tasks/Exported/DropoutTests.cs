@@ -57,6 +57,16 @@ public sealed class DropoutTests
         Assert.Equal(1, mask.Average(), 0.03f);
     }
 
+    [Fact]
+    public void No_two_layers_have_the_same_mask_even_if_all_rows_share_one()
+    {
+        using var scope = NewDisposeScope();
+        var shared = _layer with { Axis = -1 };
+        var addresses = RandomLayer.CreateAddresses(StreamPurpose.GeneratorDropout, time: 0, [new(0, SampleRow.Query)]);
+        var masks = RandomLayer.Draw([_layer, shared, _layer, shared], ComputeDevice.Cpu, seed: 7, addresses);
+        Assert.Distinct(masks.Select(mask => string.Join(' ', ComputeDevice.Read<float>(mask))));
+    }
+
     // Alpha dropout keeps the mean and variance of a standard normal distribution (Klambauer et al., 2017).
     [Theory]
     [InlineData("dropout", 1, 0)]
@@ -133,5 +143,10 @@ public sealed class DropoutTests
     }
 
     private static Tensor Draw(IReadOnlyList<SampleRow> rows) =>
-        _layer.Draw(new PhiloxStream(7, StreamPurpose.GeneratorDropout), number: 2, time: 3, rows);
+        RandomLayer.Draw(
+            [_layer, _layer],
+            ComputeDevice.Cpu,
+            seed: 7,
+            RandomLayer.CreateAddresses(StreamPurpose.GeneratorDropout, time: 3, rows)
+        )[1];
 }

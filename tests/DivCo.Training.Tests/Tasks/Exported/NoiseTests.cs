@@ -45,7 +45,8 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
         var network = new ExportedGenerator(file, TestTrials.Config().Model, [4], ComputeDevice.Cpu).Network;
         using var parameters = InitialWeights.Create(network.Parameters, 0, ComputeDevice.Cpu);
         SampleRow[] rows = [.. Enumerable.Range(0, Rows).Select(sample => new SampleRow(sample, 0))];
-        var draw = Assert.Single(network.RandomLayers).Draw(new(1, StreamPurpose.GeneratorDropout), 0, time: 0, rows);
+        var addresses = RandomLayer.CreateAddresses(StreamPurpose.GeneratorDropout, time: 0, rows);
+        var draw = Assert.Single(RandomLayer.Draw(network.RandomLayers, ComputeDevice.Cpu, seed: 1, addresses));
         foreach (
             var masks in (Tensor[]?[])
                 [

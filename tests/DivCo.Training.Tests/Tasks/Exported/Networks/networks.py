@@ -130,6 +130,12 @@ def write(network, inputs, file, rows=Dim("rows", min=1)):
     save(export(network.train(), inputs, dynamic_shapes=({0: rows},) * len(inputs) if rows else None), file)
 
 
+class NoisyGenerator(Generator):
+    def forward(self, latents, labels):
+        images = super().forward(latents, labels)
+        return (images + 0.1 * torch.randn_like(images)).tanh()
+
+
 torch.manual_seed(1)
 latents, labels, images = torch.linspace(-1, 1, 40).view(4, 10), torch.eye(4), torch.linspace(-1, 1, 4096).view(4, 1, 32, 32)
 generator = Generator()
@@ -150,3 +156,4 @@ write(of_numbers, (latents, torch.arange(4)), "numbers.pt2")
 write(LogitsAlone(), (images, labels), "logits.pt2")
 with torch.no_grad():
     generator.eval()(latents, labels).numpy().astype("<f4").tofile("generator.images")
+write(NoisyGenerator(share=0.5), (latents, labels), "dropout-and-noise.pt2")
