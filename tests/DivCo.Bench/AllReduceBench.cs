@@ -26,27 +26,32 @@ internal static class AllReduceBench
         );
         var link = arguments.GetValue(BenchOptions.Link)!;
         var report = new BenchReport("allreduce");
-        using var own = await StartAsync(ranks, bytes, link, cancel);
-        var (gloo, version) = await GlooReference.StartAsync(ranks, bytes, cancel);
+        var isSlow = link == BenchOptions.Slow;
+        using var network = isSlow ? new SlowNetwork() : null;
+        using var own = await StartAsync(ranks, bytes, link, network, cancel);
+        var (gloo, version) = isSlow
+            ? (null, "its connections can't be slowed down")
+            : await GlooReference.StartAsync(ranks, bytes, cancel);
         using var reference = gloo;
-        var operations = (int)Math.Clamp(BytesOfRound / bytes, MinOperations, MaxOperations);
+        var operations = isSlow ? 1 : (int)Math.Clamp(BytesOfRound / bytes, MinOperations, MaxOperations);
         List<double> reduced = [],
             byGloo = [],
             streamed = [],
             exchanged = [],
             copied = [];
-        var hasStream = ranks > 1 && link == BenchOptions.Grpc;
+        var hasStream = ranks > 1 && link != BenchOptions.Local;
+        var hasSockets = ranks > 1 && !isSlow;
         var allocated = 0L;
         for (var round = -1; round < repeats; round++)
         {
             var warm = round >= 0;
-            var times = warm ? operations : WarmUp;
+            var times = warm ? operations : Math.Min(operations, WarmUp);
             var answers = await own.RoundAsync($"allreduce {times}", cancel);
             Add(reduced, BenchProcesses.Slowest(answers));
             allocated += warm ? answers.Sum(answer => answer.GetProperty("allocated").GetInt64()) : 0;
             Add(byGloo, gloo is null ? [] : await gloo.SecondsAsync($"{times}", cancel));
             Add(streamed, hasStream ? await own.SecondsAsync($"stream {times}", cancel) : []);
-            Add(exchanged, ranks > 1 ? await own.SecondsAsync($"sockets {times}", cancel) : []);
+            Add(exchanged, hasSockets ? await own.SecondsAsync($"sockets {times}", cancel) : []);
             Add(copied, await own.SecondsAsync($"copy {times}", cancel));
 
             void Add(List<double> all, IReadOnlyList<double> some) => all.AddRange(warm ? some : []);
@@ -69,7 +74,7 @@ internal static class AllReduceBench
                         ? new JsonObject { ["missing"] = version }
                         : Compared(Bandwidth.AllReduce(byGloo, bytes, ranks), byGloo, version),
                     ["stream"] = hasStream ? Compared(Bandwidth.Plain(streamed, bytes), streamed, "bare gRPC") : null,
-                    ["sockets"] = ranks > 1 ? Compared(Bandwidth.Plain(exchanged, bytes), exchanged, "tcp") : null,
+                    ["sockets"] = hasSockets ? Compared(Bandwidth.Plain(exchanged, bytes), exchanged, "tcp") : null,
                     ["copy"] = Compared(Bandwidth.Plain(copied, bytes), copied, "one thread"),
                 },
             }
@@ -86,7 +91,13 @@ internal static class AllReduceBench
         }
     }
 
-    private static async Task<BenchProcesses> StartAsync(int ranks, long bytes, string link, CancellationToken cancel)
+    private static async Task<BenchProcesses> StartAsync(
+        int ranks,
+        long bytes,
+        string link,
+        SlowNetwork? network,
+        CancellationToken cancel
+    )
     {
         var (count, held) = link == BenchOptions.Local ? (1, ranks) : (ranks, 1);
         var (processes, answers) = await BenchProcesses.StartAsync(
@@ -110,7 +121,8 @@ internal static class AllReduceBench
         {
             var addresses = Enumerable
                 .Range(0, ranks)
-                .Select(rank => answers[rank / held].GetProperty("address").GetString());
+                .Select(rank => answers[rank / held].GetProperty("address").GetString()!)
+                .Select(address => network?.Relay(address) ?? address);
             await processes.RoundAsync(
                 JsonSerializer.Serialize(new { addresses, socket = answers[0].GetProperty("socket").GetString() }),
                 cancel

@@ -9,7 +9,8 @@ namespace DivCo.Bench;
 internal static class BenchOptions
 {
     public const string Local = "local",
-        Grpc = "grpc";
+        Grpc = "grpc",
+        Slow = "slow";
 
     private const long MinBytes = 4,
         MaxBytes = 1L << 30;
@@ -36,9 +37,10 @@ internal static class BenchOptions
     public static readonly Option<string> Link = OneOf(
         "--link",
         "link",
-        "local: threads of one process; grpc: one process for each rank",
+        "local: threads of one process; grpc: one process for each rank; slow: like grpc, with 20 MB/s and a delay of 1 ms on each connection",
         Local,
-        Grpc
+        Grpc,
+        Slow
     );
     public static readonly Option<int> Repeats = Arguments.Count(
         "--repeats",
