@@ -66,6 +66,13 @@ static void finish_where(const std::function<bool(const PinnedCopy &)> &is_due) 
 
 void finish_observed_copies() { finish_where(&PinnedCopy::is_finished); }
 
+void finish_uploads_before(const Stream &stream, const char *host, size_t bytes) {
+    finish_where([&](const PinnedCopy &copy) {
+        bool overlaps = copy.host < host + bytes && host < copy.host + copy.bytes;
+        return !copy.is_download && overlaps && copy.moment.stream == stream.index;
+    });
+}
+
 void finish_copies_in(const void *pinned, size_t bytes) {
     auto begin = static_cast<const char *>(pinned);
     finish_where([=](const PinnedCopy &copy) { return copy.host >= begin && copy.host < begin + bytes; });
