@@ -1,5 +1,6 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.LocalCluster;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.Tests;
 
@@ -56,6 +57,23 @@ public sealed class SlurmJobTests
     {
         var seen = tasks.Split(' ').Select(gpus => gpus.Select((gpu, i) => new VisibleDevice($"{gpu}", i)).ToList());
         Assert.Equal(shares, string.Join(' ', JobRun.Divide([.. seen])));
+    }
+
+    [Theory]
+    [InlineData("a a a b b b", "cuda:0", 2, "--nodes=2 --ntasks-per-node=1 --gpus-per-node=3")]
+    [InlineData("a a", "cuda:0,1", 4, "--nodes=1 --ntasks-per-node=1 --gpus-per-node=4")]
+    [InlineData("a a", "cuda:0", 1, null)]
+    [InlineData("a b", "cuda:0", 2, null)]
+    [InlineData("a a", "cpu:1", 2, null)]
+    public void Tasks_that_divide_the_GPUs_of_a_trial_on_one_node_get_a_better_line(
+        string hosts,
+        string share,
+        int workers,
+        string? line
+    )
+    {
+        var tasks = hosts.Split(' ').Select(host => (host, DeviceChoice.Parse(share)!));
+        Assert.Equal(line, JobRun.FindSlowLayout(tasks, workers)?.Split("#SBATCH ")[^1]);
     }
 
     [Fact]

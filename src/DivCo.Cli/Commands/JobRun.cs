@@ -70,6 +70,22 @@ internal sealed class JobRun(
         ];
     }
 
+    /// <summary>Returns a warning if GPUs of one node would exchange gradients over TCP, because they belong to different tasks. Otherwise null.</summary>
+    /// <param name="tasks">The node of each task, and the devices that the task gets.</param>
+    /// <param name="workers">The most devices that a trial uses.</param>
+    public static string? FindSlowLayout(IEnumerable<(string Host, DeviceChoice Share)> tasks, int workers)
+    {
+        var nodes = tasks
+            .Where(task => task.Share.Gpus.Count > 0)
+            .ToLookup(task => task.Host, task => task.Share.Count);
+        var divided = nodes.FirstOrDefault(node => node.Count() > 1 && node.Min() < workers);
+        return divided is null
+            ? null
+            : $"the {divided.Sum()} GPUs of {divided.Key} belong to {divided.Count()} tasks, so the {workers} workers of a trial exchange their gradients over TCP, "
+                + "which can take most of a step; give all GPUs and cores of a node to one task: "
+                + $"#SBATCH --nodes={nodes.Count} --ntasks-per-node=1 --gpus-per-node={divided.Sum()}";
+    }
+
     private async Task<ExitCode> LeadAsync()
     {
         try
@@ -132,6 +148,11 @@ internal sealed class JobRun(
         RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
         var places = shares.Select((share, rank) => $"{NameOf(rank)} on {notes[rank].Host} with {share}");
         terminal.WriteInfo($"starting {string.Join(", ", places)}; results in {Display.FormatPath(results.Path)}");
+        var mostWorkers = complete.Resources.Elastic?.Max ?? complete.Resources.Workers;
+        if (FindSlowLayout(notes.Select(note => note.Host).Zip(shares), mostWorkers) is { } slow)
+        {
+            terminal.WriteInfo($"warning: {slow}");
+        }
 
         // 2. Start the leader's server, then the others. The leader's port is fixed, so that they find its server again after a restart.
         var records = ChooseRecords();
