@@ -18,13 +18,14 @@ internal sealed class AllReduce<T>(
     Operation operation,
     int totalShards,
     int length,
-    IReadOnlyList<(int Rank, ShardRange Shards)> ranks
+    IReadOnlyList<(int Rank, ShardRange Shards)> ranks,
+    SumProgress? progress = null
 )
     where T : unmanaged, INumber<T>
 {
     /// <summary>
-    /// Maximum number of unfinished chunks that a rank works on at the same time. The number
-    /// is small, so that the data stays in the processor's caches until peers read it.
+    /// Maximum number of chunks in flight, counted from the first unfinished one: 16 MiB.
+    /// That keeps the connections busy, and bounds the memory of the messages.
     /// </summary>
     private const int Window = 64;
 
@@ -37,23 +38,23 @@ internal sealed class AllReduce<T>(
     );
     private readonly Dictionary<int, ReductionTree<Payload>> _ownChunks = [];
     private readonly Loan _loan = new(channel.Rank);
-    private int _finished;
+    private readonly HashSet<int> _finishedEarly = [];
+    private int _firstUnfinished;
     private bool _nothingContributed;
 
-    public void Run(IReadOnlyList<(TreeNode Node, T[]? Sum)> own, Span<T> result)
+    public void Run(IReadOnlyList<(TreeNode Node, Memory<T> Sum)> own, Span<T> result)
     {
         try
         {
             Exchange(own, result);
         }
-        catch
+        finally
         {
             _loan.Revoke();
-            throw;
         }
     }
 
-    private void Exchange(IReadOnlyList<(TreeNode Node, T[]? Sum)> own, Span<T> result)
+    private void Exchange(IReadOnlyList<(TreeNode Node, Memory<T> Sum)> own, Span<T> result)
     {
         // 1. Count the messages to expect: partial sums of this rank's chunks, and the results of all other chunks.
         var mine = channel.Rank;
@@ -75,12 +76,14 @@ internal sealed class AllReduce<T>(
         {
             while (
                 channel.IsWaiting
-                && (chunk - _finished >= Window ? channel.Receive() : channel.TryReceive()) is { } received
+                && (chunk - _firstUnfinished >= Window ? channel.Receive() : channel.TryReceive()) is { } received
             )
             {
                 HandleMessage(received.From, received.Message, result);
             }
 
+            var range = _layout.RangeOf(chunk);
+            progress?.Needed(range.End.Value);
             var owner = OwnerOf(chunk);
             if (owner == mine)
             {
@@ -89,7 +92,7 @@ internal sealed class AllReduce<T>(
 
             foreach (var (node, sum) in own)
             {
-                var part = sum is null ? null : Payload.Lend(sum, _layout.RangeOf(chunk), _loan);
+                var part = sum.IsEmpty ? null : Payload.Lend(sum[range], _loan);
                 if (owner == mine)
                 {
                     _ownChunks[chunk].Put(node, part);
@@ -157,9 +160,9 @@ internal sealed class AllReduce<T>(
             left.IsWritable ? left
             : right.IsWritable ? right
             : Payload.Rent(left.Length);
+        using var readingLeft = BeginReading(left);
+        using var readingRight = BeginReading(right);
         TensorPrimitives.Add<T>(left.As<T>(), right.As<T>(), sum.As<T>());
-        ThrowIfRevoked(left);
-        ThrowIfRevoked(right);
         if (left != sum)
         {
             left.Release();
@@ -184,22 +187,19 @@ internal sealed class AllReduce<T>(
             return sum;
         }
 
+        using var reading = BeginReading(sum);
         var own = Payload.CopyOf(sum.Bytes);
-        ThrowIfRevoked(sum);
         sum.Release();
         return own;
     }
 
-    /// <summary>
-    /// Throws if the peer that lent this buffer has failed since. The peer may have
-    /// overwritten the buffer while this rank read it, so this rank must not use the data.
-    /// </summary>
-    private void ThrowIfRevoked(Payload read)
+    /// <summary>Keeps a lent buffer valid until the result is disposed. Throws if its lender has failed.</summary>
+    private Loan.Reading BeginReading(Payload payload)
     {
-        if (read is LentPayload { Loan: { IsRevoked: true } loan })
-        {
-            throw channel.FailPeer(loan.Lender, "it failed while its sums were being read");
-        }
+        var reading = new Loan.Reading(payload.Loan);
+        return reading.IsAllowed
+            ? reading
+            : throw channel.FailPeer(payload.Loan!.Lender, "it failed before its sums were read");
     }
 
     private void PublishIfFinished(int chunk, Span<T> result)
@@ -229,15 +229,23 @@ internal sealed class AllReduce<T>(
 
     private void Write(int chunk, Payload? sum, Span<T> result)
     {
-        _finished++;
         if (sum is null)
         {
             _nothingContributed = true;
-            return;
+        }
+        else
+        {
+            sum.As<T>().CopyTo(result[_layout.RangeOf(chunk)]);
+            sum.Release();
         }
 
-        sum.As<T>().CopyTo(result[_layout.RangeOf(chunk)]);
-        sum.Release();
+        _finishedEarly.Add(chunk);
+        while (_finishedEarly.Remove(_firstUnfinished))
+        {
+            progress?.Finished(_layout.RangeOf(_firstUnfinished).End.Value);
+            channel.RestartTimeout();
+            _firstUnfinished++;
+        }
     }
 
     /// <summary>Validates a message: kind, chunk, node and length must be what this rank expects from the peer.</summary>

@@ -65,24 +65,26 @@ public sealed partial class Communicator : IDisposable
     /// <typeparam name="T">float or double.</typeparam>
     /// <param name="operation">Identifies the collective. Must be greater than in the previous call.</param>
     /// <param name="own">
-    /// The sums of this rank's shards, in order, by node of the tree, as far as the tree allows to add them. Null for a node whose shards contribute
-    /// nothing. The call doesn't change them. After an exception, peers of this process may still read them.
+    /// The sums of this rank's shards, in order, by node of the tree, as far as the tree allows to add them. Empty for a node whose shards contribute
+    /// nothing. They aren't copied. No thread reads them after the call, even if it throws.
     /// </param>
     /// <param name="totalShards">Number of shards of all ranks together. Must be the same on all ranks.</param>
-    /// <param name="result">Receives the sum. Must be as long as the sums in <paramref name="own"/>. Undefined after an exception.</param>
+    /// <param name="result">Receives the sum. Must be as long as the sums in <paramref name="own"/>, and may be one of them. Undefined after an exception.</param>
     /// <param name="ranks">
     /// The only ranks that make this call, each with the range of its <paramref name="own"/>. Together they must have all shards. Null for all ranks.
     /// </param>
+    /// <param name="progress">Null if the sums are complete, and the result is only needed at the end.</param>
     /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
     /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     /// <exception cref="InvalidOperationException">No shard of any rank contributed (then all ranks throw), or an earlier call failed.</exception>
     /// <exception cref="ArgumentException">The shards, the length or the operation are invalid.</exception>
     public void AllReduce<T>(
         Operation operation,
-        IReadOnlyList<(TreeNode Node, T[]? Sum)> own,
+        IReadOnlyList<(TreeNode Node, Memory<T> Sum)> own,
         int totalShards,
         Span<T> result,
-        IReadOnlyList<(int Rank, ShardRange Shards)>? ranks = null
+        IReadOnlyList<(int Rank, ShardRange Shards)>? ranks = null,
+        SumProgress? progress = null
     )
         where T : unmanaged, INumber<T>
     {
@@ -90,7 +92,7 @@ public sealed partial class Communicator : IDisposable
         var (shards, length) = (ranks.Single(each => each.Rank == Rank).Shards, result.Length);
         if (
             !own.Select(each => each.Node).SequenceEqual(ReductionTree.Decompose(shards))
-            || own.Any(each => each.Sum is not null && each.Sum.Length != length)
+            || own.Any(each => !each.Sum.IsEmpty && each.Sum.Length != length)
         )
         {
             throw new ArgumentException(
@@ -102,7 +104,7 @@ public sealed partial class Communicator : IDisposable
         Begin(Collective.AllReduce, operation);
         try
         {
-            new AllReduce<T>(_channel, operation, totalShards, length, ranks).Run(own, result);
+            new AllReduce<T>(_channel, operation, totalShards, length, ranks, progress).Run(own, result);
             End(Collective.AllReduce);
         }
         catch (Exception exception)

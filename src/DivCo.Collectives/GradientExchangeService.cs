@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace DivCo.Collectives;
 
 /// <summary>
-/// The gRPC service that receives the messages of peers in other processes. Each peer makes one long call to each rank of
-/// this process. The call pauses while the rank's mailbox is full.
+/// The gRPC service that receives the messages of peers in other processes. Each peer makes one or more long calls to each rank of
+/// this process. The calls pause while the rank's mailbox is full.
 /// </summary>
 internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientExchangeService> logger)
 {
@@ -19,12 +19,12 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         var hello = await ReadHelloAsync(messages, call.CancellationToken);
         var mailbox = await hub.AdmitAsync(hello, call.CancellationToken);
         var (quorum, from) = (mailbox.Quorum, hello.FromRank);
-        if (!mailbox.TryConnect(from))
+        if (!mailbox.StreamsOf(from).TryAdd(hello.Connection))
         {
             throw new RpcException(
                 new Status(
                     StatusCode.AlreadyExists,
-                    $"rank {from} of {quorum} already has a stream to rank {mailbox.Rank}"
+                    $"rank {from} of {quorum} already has connection {hello.Connection} to rank {mailbox.Rank}"
                 )
             );
         }
@@ -85,6 +85,7 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         CancellationToken cancellation
     )
     {
+        var streams = mailbox.StreamsOf(from);
         var left = false;
         while (await messages.MoveNext(cancellation))
         {
@@ -102,7 +103,9 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
             }
 
             left = message.Kind == MessageKind.Leave;
+            await streams.WaitForTurnAsync(message.Sequence).WaitAsync(cancellation);
             mailbox.Post(from, message);
+            streams.EndTurn();
             await mailbox.WaitForRoomAsync(from).WaitAsync(cancellation);
         }
 

@@ -123,7 +123,7 @@ internal sealed class RankBench : IDisposable
         private void WaitForAll(int operation) =>
             communicator.AllReduce<double>(
                 new Operation(operation, 0),
-                [(TreeNode.Leaf(communicator.Rank), [1.0])],
+                [(TreeNode.Leaf(communicator.Rank), new[] { 1.0 })],
                 communicator.Size,
                 _met
             );

@@ -76,7 +76,7 @@ public sealed class AllReduceTests
             {
                 Operation = operation,
                 Node = TreeNode.Leaf(1),
-                Payload = Payload.Lend([1f], .., loan),
+                Payload = Payload.Lend<float>(new[] { 1f }, loan),
             }
         );
         loan.Revoke();
@@ -84,7 +84,7 @@ public sealed class AllReduceTests
         channel.Begin(operation, Stopwatch.GetTimestamp());
         var sum = new AllReduce<float>(channel, operation, totalShards: 2, length: 1, [(0, new(0, 1)), (1, new(1, 1))]);
         var lost = Assert.Throws<PeerLostException>(() =>
-            sum.Run([(TreeNode.Leaf(0), hasOwnShard ? [2f] : null)], new float[1])
+            sum.Run([(TreeNode.Leaf(0), hasOwnShard ? new[] { 2f } : null)], new float[1])
         );
         Assert.Equal(1, lost.Rank);
         Assert.Null(peer.TryTake(operation, [1, 0]));

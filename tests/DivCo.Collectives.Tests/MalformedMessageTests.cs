@@ -35,6 +35,7 @@ public sealed class MalformedMessageTests
             { "piece", "which is not expected from it" },
             { "object", "it sent Object" },
             { "twice", "twice" },
+            { "sequence", "message 0, expected an unused number from 1" },
             { "older update", "out of turn" },
             { "later update", "out of turn" },
             { "epoch", "of quorum 9" },
@@ -83,6 +84,10 @@ public sealed class MalformedMessageTests
                 message.Kind = Proto.MessageKind.Object;
                 break;
             case "twice":
+                await call.RequestStream.WriteAsync(message, Cancellation);
+                message = Contribution(quorum, sequence: 1);
+                break;
+            case "sequence":
                 await call.RequestStream.WriteAsync(message, Cancellation);
                 break;
             case "older update":
@@ -137,9 +142,9 @@ public sealed class MalformedMessageTests
         using var channel = GrpcChannel.ForAddress(server.Address);
         using var call = await Greet(channel, quorum);
         await SendAsync(call, Contribution(quorum, shard: 4));
-        await SendAsync(call, Contribution(quorum, shard: 3));
+        await SendAsync(call, Contribution(quorum, shard: 3, sequence: 1));
 
-        (TreeNode, float[]?)[] own = [(new(0, 2), [2, 3, 4, 5]), (TreeNode.Leaf(2), null)];
+        (TreeNode, Memory<float>)[] own = [(new(0, 2), new float[] { 2, 3, 4, 5 }), (TreeNode.Leaf(2), null)];
         var sum = new float[Length];
         await GrpcExchangeTests.OnThread(() =>
         {
@@ -150,10 +155,12 @@ public sealed class MalformedMessageTests
     }
 
     [Theory]
-    [InlineData(StatusCode.InvalidArgument)]
+    [InlineData(StatusCode.InvalidArgument, 12)]
+    [InlineData(StatusCode.InvalidArgument, 0, -1)]
+    [InlineData(StatusCode.InvalidArgument, 0, 8)]
     [InlineData(StatusCode.FailedPrecondition)]
     [InlineData(StatusCode.AlreadyExists)]
-    public async Task A_wrong_greeting_is_refused(StatusCode expected)
+    public async Task A_wrong_greeting_is_refused(StatusCode expected, int to = 0, int connection = 0)
     {
         await using var server = await ExchangeServer.StartAsync();
         var quorum = Quorum(server, epoch: 1);
@@ -164,7 +171,8 @@ public sealed class MalformedMessageTests
             cancellationToken: Cancellation
         );
         var hello = Hello(expected == StatusCode.FailedPrecondition ? Quorum(server, epoch: 0) : quorum);
-        hello.ToRank = expected == StatusCode.InvalidArgument ? 12 : 0;
+        hello.ToRank = to;
+        hello.Connection = connection;
         await SendAsync(call, hello);
         Assert.Equal(expected, (await Assert.ThrowsAsync<RpcException>(async () => await call)).StatusCode);
     }
@@ -210,7 +218,7 @@ public sealed class MalformedMessageTests
             ToRank = 0,
         };
 
-    private static Proto.ExchangeMessage Contribution(Quorum quorum, int shard = 3) =>
+    private static Proto.ExchangeMessage Contribution(Quorum quorum, int shard = 3, long sequence = 0) =>
         new()
         {
             Kind = Proto.MessageKind.Contribution,
@@ -218,6 +226,7 @@ public sealed class MalformedMessageTests
             QuorumHash = quorum.Hash,
             NodeStart = shard,
             NodeSize = 1,
+            Sequence = sequence,
             Payload = ByteString.CopyFrom([
                 .. Enumerable.Repeat(BitConverter.GetBytes(10f), Length).SelectMany(b => b),
             ]),

@@ -11,8 +11,9 @@ namespace DivCo.Collectives.Tests;
 public sealed class MarshallerTests
 {
     private static readonly Gen<Proto.ExchangeMessage> Messages =
-        from numbers in Gen.Int.Array[8]
+        from numbers in Gen.Int.Array[9]
         from update in Gen.Long
+        from sequence in Gen.Long
         from hash in Gen.ULong
         from texts in Gen.String[0, 40].Array[2]
         from payload in Gen.Byte.Array[0, 3000]
@@ -29,6 +30,8 @@ public sealed class MarshallerTests
             TrialId = Printable(texts[0]),
             FromRank = numbers[6],
             ToRank = numbers[7],
+            Connection = numbers[8],
+            Sequence = sequence,
             Reason = Printable(texts[1]),
             Payload = ByteString.CopyFrom(payload),
         };

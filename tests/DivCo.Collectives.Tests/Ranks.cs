@@ -92,7 +92,12 @@ internal static class Ranks
         }
 
         var result = new float[length];
-        communicator.AllReduce(operation, tree.Nodes, leaves.Length, result);
+        communicator.AllReduce(
+            operation,
+            [.. tree.Nodes.Select(node => (node.Node, node.Sum.AsMemory()))],
+            leaves.Length,
+            result
+        );
         return result;
     }
 }

@@ -9,28 +9,29 @@ internal sealed class Wire : IAsyncDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource _end = new();
-    private readonly ConcurrentBag<Socket> _sockets = [];
+    private readonly ConcurrentQueue<Connection> _connections = [];
     private readonly IPEndPoint _target;
     private readonly Task _accepting;
-    private TaskCompletionSource _flowing = new();
-    private long _carried;
+    private volatile bool _isPaused;
 
     public Wire(Uri target)
     {
         _target = IPEndPoint.Parse(target.Authority);
-        _flowing.SetResult();
         _listener.Start();
         _accepting = AcceptAsync();
     }
 
     public Uri Address => new($"http://{_listener.LocalEndpoint}/");
 
-    public void Pause() => _flowing = new TaskCompletionSource();
+    /// <summary>All connections so far, in the order of their arrival.</summary>
+    public IReadOnlyList<Connection> Connections => [.. _connections];
+
+    public void Pause() => _isPaused = true;
 
     /// <summary>Waits until the relay has forwarded this many bytes.</summary>
     public async Task CarriedAsync(long bytes, CancellationToken cancellation)
     {
-        while (Interlocked.Read(ref _carried) < bytes)
+        while (_connections.Sum(connection => connection.Carried) < bytes)
         {
             await Task.Delay(1, cancellation);
         }
@@ -38,9 +39,9 @@ internal sealed class Wire : IAsyncDisposable
 
     public void Cut()
     {
-        foreach (var socket in _sockets)
+        foreach (var connection in _connections)
         {
-            socket.Close(timeout: 0);
+            connection.Cut();
         }
     }
 
@@ -62,17 +63,17 @@ internal sealed class Wire : IAsyncDisposable
                 var near = await _listener.AcceptSocketAsync(_end.Token);
                 var far = new Socket(SocketType.Stream, ProtocolType.Tcp);
                 await far.ConnectAsync(_target, _end.Token);
-                _sockets.Add(near);
-                _sockets.Add(far);
-                _ = CarryAsync(near, far);
-                _ = CarryAsync(far, near);
+                var connection = new Connection(near, far);
+                _connections.Enqueue(connection);
+                _ = CarryAsync(connection, near, far);
+                _ = CarryAsync(connection, far, near);
             }
         }
         catch (Exception exception)
             when (exception is OperationCanceledException or SocketException or ObjectDisposedException) { }
     }
 
-    private async Task CarryAsync(Socket from, Socket to)
+    private async Task CarryAsync(Connection connection, Socket from, Socket to)
     {
         var buffer = new byte[64 * 1024];
         try
@@ -80,8 +81,12 @@ internal sealed class Wire : IAsyncDisposable
             int read;
             while ((read = await from.ReceiveAsync(buffer, _end.Token)) > 0)
             {
-                await _flowing.Task.WaitAsync(_end.Token);
-                Interlocked.Add(ref _carried, read);
+                if (_isPaused || connection.IsPaused)
+                {
+                    await Task.Delay(Timeout.Infinite, _end.Token);
+                }
+
+                connection.Count(read);
                 for (var sent = 0; sent < read; )
                 {
                     sent += await to.SendAsync(buffer.AsMemory(sent, read - sent), _end.Token);
@@ -94,6 +99,27 @@ internal sealed class Wire : IAsyncDisposable
             when (exception is OperationCanceledException or SocketException or ObjectDisposedException)
         {
             to.Dispose();
+        }
+    }
+
+    internal sealed class Connection(Socket near, Socket far)
+    {
+        private long _carried;
+        private volatile bool _isPaused;
+
+        /// <summary>Bytes that were forwarded, in both directions.</summary>
+        public long Carried => Interlocked.Read(ref _carried);
+
+        public bool IsPaused => _isPaused;
+
+        public void Count(int bytes) => Interlocked.Add(ref _carried, bytes);
+
+        public void Pause() => _isPaused = true;
+
+        public void Cut()
+        {
+            near.Close(timeout: 0);
+            far.Close(timeout: 0);
         }
     }
 }

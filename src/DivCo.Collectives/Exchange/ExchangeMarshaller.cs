@@ -61,6 +61,8 @@ internal static class ExchangeMarshaller
                 TrialId = fields.TrialId,
                 FromRank = fields.FromRank,
                 ToRank = fields.ToRank,
+                Connection = fields.Connection,
+                Sequence = fields.Sequence,
                 Reason = fields.Reason,
             };
         }
@@ -76,19 +78,8 @@ internal static class ExchangeMarshaller
     /// </summary>
     private static void Write(PeerMessage message, SerializationContext context)
     {
-        if (message.Payload is not LentPayload { Loan: var loan })
-        {
-            WriteFields(message, context);
-            return;
-        }
-
-        using (loan.BlockRevocation())
-        {
-            WriteFields(
-                loan.IsRevoked ? new(MessageKind.Heartbeat, message.Epoch, message.QuorumHash) : message,
-                context
-            );
-        }
+        using var reading = new Loan.Reading(message.Payload?.Loan);
+        WriteFields(reading.IsAllowed ? message : message.ToHeartbeat(), context);
     }
 
     private static void WriteFields(PeerMessage message, SerializationContext context)
@@ -106,6 +97,8 @@ internal static class ExchangeMarshaller
             TrialId = message.TrialId,
             FromRank = message.FromRank,
             ToRank = message.ToRank,
+            Connection = message.Connection,
+            Sequence = message.Sequence,
             Reason = message.Reason[..Math.Min(message.Reason.Length, MaxReasonLength)],
         }.ToByteArray();
         var payload = message.Payload is null ? [] : message.Payload.Bytes;

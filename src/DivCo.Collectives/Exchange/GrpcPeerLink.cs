@@ -1,181 +1,90 @@
-using System.Diagnostics;
-using System.Threading.Channels;
-using DivCo.Protocol.Exchange.V1;
-using Grpc.Core;
-
 namespace DivCo.Collectives.Exchange;
 
 /// <summary>
-/// The link to a peer in another process: one client-streaming gRPC call over its own connection. Unsent
-/// messages wait in an outbox. The outbox needs no limit, because only this rank's own gradients can fill it.
-/// A timer sends a heartbeat if the outbox is empty. After any error, the mailbox marks the peer as lost.
+/// The link to a peer in another process. It starts with one connection, and opens more for large collectives, because one connection can't fill a
+/// fast network. All messages are numbered, and the peer's <see cref="PeerStreams"/> restores their order. Heartbeats have numbers too, so if one
+/// connection stalls, the whole link goes silent.
 /// </summary>
 internal sealed class GrpcPeerLink : IPeerLink
 {
-    private const int MaxAnswerBytes = 4096;
+    /// <summary>Payloads of at least this size use the connections in turns. Smaller ones stay on the first connection.</summary>
+    private const int LargeBytes = Payload.MaxBytes / 2;
 
-    private readonly Mailbox _mailbox;
-    private readonly int _peer;
-    private readonly ExchangeTimeouts _timeouts;
-    private readonly PeerDialer _dialer;
-    private readonly CancellationTokenSource _cut = new();
-    private readonly Channel<PeerMessage> _outbox = Channel.CreateUnbounded<PeerMessage>();
+    private readonly Lock _gate = new();
+    private readonly Quorum _quorum;
+    private readonly Func<int, PeerConnection> _connect;
+    private readonly List<PeerConnection> _connections;
+    private readonly int _connectionLimit;
     private readonly Timer _heartbeats;
-    private readonly Task _run;
-    private CorkedStream? _connection;
+    private Operation _operation;
+    private long _bytesOfOperation;
+    private long _sequence;
+    private int _turn;
 
     public GrpcPeerLink(Mailbox mailbox, int peer, ExchangeTimeouts timeouts, PeerDialer dialer)
     {
-        _mailbox = mailbox;
-        _peer = peer;
-        _timeouts = timeouts;
-        _dialer = dialer;
-        var heartbeat = PeerMessage.Heartbeat(mailbox.Quorum);
-        _heartbeats = new Timer(_ => SendIfIdle(heartbeat), null, timeouts.Heartbeat, timeouts.Heartbeat);
-        _run = Task.Run(RunAsync);
+        _quorum = mailbox.Quorum;
+        _connectionLimit = ConnectionCount.Limit(_quorum, mailbox.Rank);
+        _connect = number => new PeerConnection(mailbox, peer, number, timeouts, dialer);
+        _connections = [_connect(0)];
+        _heartbeats = new Timer(_ => SendHeartbeats(), null, timeouts.Heartbeat, timeouts.Heartbeat);
     }
 
     public string Name => "grpc";
 
     public void Send(PeerMessage message)
     {
-        if (!_outbox.Writer.TryWrite(message))
+        lock (_gate)
         {
-            message.Payload?.Release();
+            if (message.Payload is not { Length: >= LargeBytes and var bytes })
+            {
+                _connections[0].Send(Number(message));
+                return;
+            }
+
+            ConnectIfUseful(message.Operation, bytes);
+            _turn = (_turn + 1) % _connections.Count;
+            _connections[_turn].Send(Number(message));
         }
     }
 
     public Task LeaveAsync(string reason)
     {
-        if (reason.Length > 0)
+        lock (_gate)
         {
-            DropOutbox();
+            var leave = PeerMessage.Leave(_quorum, reason);
+            return Task.WhenAll(_connections.ConvertAll(connection => connection.LeaveAsync(Number(leave))));
         }
-
-        _outbox.Writer.TryWrite(PeerMessage.Leave(_mailbox.Quorum, reason));
-        _outbox.Writer.TryComplete();
-        return _run;
     }
 
     public void Dispose()
     {
-        // Don't dispose the cancellation source: the cancelled call still uses its token. The source has no timer, so it holds no resources.
-        _cut.Cancel();
         _heartbeats.Dispose();
+        _connections.ForEach(connection => connection.Dispose());
     }
 
-    private void SendIfIdle(PeerMessage heartbeat)
-    {
-        if (_outbox.Reader.Count == 0)
-        {
-            _outbox.Writer.TryWrite(heartbeat);
-        }
-    }
+    private PeerMessage Number(PeerMessage message) => message with { Sequence = _sequence++ };
 
-    private async Task RunAsync()
+    private void ConnectIfUseful(Operation operation, int bytes)
     {
-        try
+        _bytesOfOperation = operation == _operation ? _bytesOfOperation + bytes : bytes;
+        _operation = operation;
+
+        // Until the peer has joined, its process would have to park each further stream.
+        if (_connections[0].IsAdmitted && _connections.Count < ConnectionCount.For(_bytesOfOperation, _connectionLimit))
         {
-            using var channel = _dialer.Open(_mailbox.Quorum.Addresses[_peer], _timeouts, MaxAnswerBytes, stream =>
-                _connection = stream
-            );
-            using var call = await ConnectAsync(channel.CreateCallInvoker());
-            await SendAllAsync(call);
-        }
-        catch (Exception exception)
-        {
-            // An exception is normal when this rank itself leaves. Its mailbox is closed by then, so Fail has no effect.
-            _mailbox.Fail(_peer, Describe(exception));
-        }
-        finally
-        {
-            await _heartbeats.DisposeAsync();
-            _outbox.Writer.TryComplete();
-            DropOutbox();
+            _connections.Add(_connect(_connections.Count));
         }
     }
 
-    /// <summary>
-    /// Connects to the peer's process, with retries until it answers. Returns when the peer's rank has joined the quorum (all
-    /// workers that train the trial together).
-    /// </summary>
-    private Task<AsyncClientStreamingCall<PeerMessage, ExchangeReceipt>> ConnectAsync(CallInvoker peer)
+    private void SendHeartbeats()
     {
-        var started = Stopwatch.GetTimestamp();
-        var options = new CallOptions(_dialer.CreateAuthHeaders(), cancellationToken: _cut.Token);
-        return PeerDialer.CallAsync(
-            () => peer.AsyncClientStreamingCall(ExchangeCall.Method, null, options),
-            GreetAsync,
-            status => status == StatusCode.Unavailable ? _timeouts.Join : TimeSpan.Zero,
-            _cut.Token
-        );
-
-        async Task GreetAsync(AsyncClientStreamingCall<PeerMessage, ExchangeReceipt> call)
+        lock (_gate)
         {
-            var hello = call.RequestStream.WriteAsync(PeerMessage.Hello(_mailbox.Quorum, _mailbox.Rank, _peer));
-            var left = _timeouts.Join - Stopwatch.GetElapsedTime(started);
-            await call.ResponseHeadersAsync.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-            await hello;
-        }
-    }
-
-    private async Task SendAllAsync(AsyncClientStreamingCall<PeerMessage, ExchangeReceipt> call)
-    {
-        var writing = WriteAllAsync(call.RequestStream);
-        try
-        {
-            await Task.WhenAny(writing, call.ResponseAsync);
-            if (!writing.IsCompletedSuccessfully)
+            foreach (var connection in _connections.Where(connection => connection.IsIdle))
             {
-                // Get the reason from the response. The write itself only reports a cancellation.
-                await call.ResponseAsync.WaitAsync(_timeouts.Peer);
-                throw new IOException("it ended the call");
-            }
-
-            await call.ResponseAsync;
-        }
-        finally
-        {
-            await _cut.CancelAsync();
-            await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    private async Task WriteAllAsync(IClientStreamWriter<PeerMessage> stream)
-    {
-        await foreach (var message in _outbox.Reader.ReadAllAsync(_cut.Token))
-        {
-            try
-            {
-                _connection!.Cork();
-                await stream.WriteAsync(message);
-                await _connection.UncorkAsync(_cut.Token);
-            }
-            finally
-            {
-                message.Payload?.Release();
+                connection.Send(Number(PeerMessage.Heartbeat(_quorum)));
             }
         }
-
-        await stream.CompleteAsync();
     }
-
-    private void DropOutbox()
-    {
-        while (_outbox.Reader.TryRead(out var message))
-        {
-            message.Payload?.Release();
-        }
-    }
-
-    private string Describe(Exception exception) =>
-        exception switch
-        {
-            RpcException { StatusCode: StatusCode.FailedPrecondition } refused =>
-                $"it refused this rank: {refused.Status.Detail}",
-            RpcException broken => $"the stream to {_mailbox.Quorum.Addresses[_peer]} broke: {broken.Status.Detail}",
-            TimeoutException =>
-                $"it didn't answer at {_mailbox.Quorum.Addresses[_peer]} within {_timeouts.Join.TotalSeconds:0.###} s",
-            _ => $"the stream to {_mailbox.Quorum.Addresses[_peer]} broke: {exception.Message}",
-        };
 }

@@ -5,7 +5,7 @@ namespace DivCo.Collectives.Exchange;
 
 /// <summary>
 /// Incoming messages of one rank in one quorum (all workers that train a trial together). Thread-pool threads add
-/// messages and never block. If too many messages of one peer are queued, its stream is paused. The rank's own thread
+/// messages and never block. If too many messages of one peer are queued, its streams are paused. The rank's own thread
 /// takes messages. It blocks until a message arrives, a peer is lost, a time limit passes, or the wait is cancelled.
 /// </summary>
 internal sealed class Mailbox : IDisposable
@@ -58,20 +58,7 @@ internal sealed class Mailbox : IDisposable
         _notifyOnAbort = abort.Register(NotifyWaiters);
     }
 
-    /// <summary>Registers a peer's stream. Returns false if the peer already has one.</summary>
-    public bool TryConnect(int from)
-    {
-        lock (_gate)
-        {
-            if (_peers[from].Connected)
-            {
-                return false;
-            }
-
-            _peers[from].Connected = true;
-            return true;
-        }
-    }
+    public PeerStreams StreamsOf(int from) => _peers[from].Streams;
 
     /// <summary>Adds a message. Takes over one reference to the message's payload, and releases it later.</summary>
     public void Post(int from, PeerMessage message)
@@ -144,7 +131,6 @@ internal sealed class Mailbox : IDisposable
         {
             while (true)
             {
-                _abort.ThrowIfCancellationRequested();
                 if (TryTake(operation, due) is { } received)
                 {
                     return received;
@@ -161,10 +147,12 @@ internal sealed class Mailbox : IDisposable
     /// <summary>
     /// Returns the next message of an operation without waiting. Null if none is queued. Doesn't report lost peers; <see cref="Take"/> does.
     /// </summary>
+    /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public (int From, PeerMessage Message)? TryTake(Operation operation, ReadOnlySpan<int> due)
     {
         lock (_gate)
         {
+            _abort.ThrowIfCancellationRequested();
             for (var from = 0; from < _peers.Length; from++)
             {
                 if (TryTake(_peers[from], operation, due[from]) is { } message)
@@ -292,7 +280,7 @@ internal sealed class Mailbox : IDisposable
 
         public long? LastSeen { get; set; }
 
-        public bool Connected { get; set; }
+        public PeerStreams Streams { get; } = new();
 
         public bool Left { get; set; }
 

@@ -22,7 +22,10 @@ internal abstract class Payload(int length)
     public int Length => length;
 
     /// <summary>True if whoever holds the only reference may overwrite the payload, for example with a sum.</summary>
-    public abstract bool IsWritable { get; }
+    public bool IsWritable => Loan is null;
+
+    /// <summary>Permission to read a lent buffer. Null if the buffer is pooled.</summary>
+    public virtual Loan? Loan => null;
 
     public abstract Span<byte> Bytes { get; }
 
@@ -41,12 +44,8 @@ internal abstract class Payload(int length)
     }
 
     /// <summary>Wraps part of a buffer without copying it. Peers may read it until the loan ends.</summary>
-    public static LentPayload Lend<T>(T[] buffer, Range part, Loan loan)
-        where T : unmanaged
-    {
-        var (start, count) = part.GetOffsetAndLength(buffer.Length);
-        return new LentPayload(buffer, (nint)start * Unsafe.SizeOf<T>(), count * Unsafe.SizeOf<T>(), loan);
-    }
+    public static Payload Lend<T>(Memory<T> part, Loan loan)
+        where T : unmanaged => new LentPayload<T>(part, loan);
 
     public Span<T> As<T>()
         where T : unmanaged => MemoryMarshal.Cast<byte, T>(Bytes);
@@ -70,67 +69,86 @@ internal abstract class Payload(int length)
 
         private readonly byte[] _block = _pool.Rent(length);
 
-        public override bool IsWritable => true;
-
         public override Span<byte> Bytes => _block.AsSpan(0, Length);
 
         protected override void Free() => _pool.Return(_block);
     }
-}
 
-/// <summary>A payload in a buffer that a rank of this process lends.</summary>
-/// <param name="buffer">An array of numbers.</param>
-/// <param name="offset">Offset of the payload in the buffer, in bytes.</param>
-internal sealed class LentPayload(Array buffer, nint offset, int length, Loan loan) : Payload(length)
-{
-    /// <summary>Permission to read the buffer.</summary>
-    public Loan Loan => loan;
+    private sealed class LentPayload<T>(Memory<T> part, Loan loan) : Payload(part.Length * Unsafe.SizeOf<T>())
+        where T : unmanaged
+    {
+        public override Loan Loan => loan;
 
-    public override bool IsWritable => false;
+        public override Span<byte> Bytes => MemoryMarshal.AsBytes(part.Span);
 
-    public override Span<byte> Bytes =>
-        MemoryMarshal.CreateSpan(
-            ref Unsafe.AddByteOffset(ref MemoryMarshal.GetArrayDataReference(buffer), offset),
-            Length
-        );
-
-    protected override void Free() { }
+        protected override void Free() { }
+    }
 }
 
 /// <summary>
-/// Permission for peers to read a rank's buffers during a collective, which saves a copy. When a collective succeeds,
-/// all peers have finished reading. If the collective fails, the rank revokes the permission before it overwrites its
-/// buffers. So readers must check <see cref="IsRevoked"/> after reading, and discard the data if it's true.
+/// Permission for other threads to read a rank's buffers during a collective, which saves a copy. The rank revokes it when the collective ends,
+/// and may then free the buffers. So a thread may only read them while it holds a <see cref="Reading"/> that is allowed.
 /// </summary>
 /// <param name="lender">The rank whose buffers are read.</param>
 internal sealed class Loan(int lender)
 {
-    private readonly Lock _gate = new();
-    private volatile bool _revoked;
+    private readonly object _gate = new();
+    private int _readers;
+    private bool _revoked;
 
     public int Lender => lender;
 
-    public bool IsRevoked
-    {
-        get
-        {
-            // Full fence: finish reading the buffer before checking whether the permission was revoked.
-            Interlocked.MemoryBarrier();
-            return _revoked;
-        }
-    }
-
-    /// <summary>
-    /// Revokes the permission. First waits for readers that called <see cref="BlockRevocation"/>. Call this before overwriting the buffers.
-    /// </summary>
+    /// <summary>Refuses new readers, and waits for the current ones. They never block: each only copies or adds one chunk.</summary>
     public void Revoke()
     {
         lock (_gate)
         {
             _revoked = true;
+            while (_readers > 0)
+            {
+                Monitor.Wait(_gate);
+            }
         }
     }
 
-    /// <summary>Makes <see cref="Revoke"/> wait until the result is disposed.</summary>
-    public Lock.Scope BlockRevocation() => _gate.EnterScope();
+    private bool TryAddReader()
+    {
+        lock (_gate)
+        {
+            if (_revoked)
+            {
+                return false;
+            }
+
+            _readers++;
+            return true;
+        }
+    }
+
+    private void RemoveReader()
+    {
+        lock (_gate)
+        {
+            _readers--;
+            if (_revoked)
+            {
+                Monitor.Pulse(_gate);
+            }
+        }
+    }
+
+    /// <summary>An attempt to read a buffer. If it's allowed, <see cref="Revoke"/> waits until it's disposed.</summary>
+    /// <param name="loan">Null for a buffer that isn't lent, and can always be read.</param>
+    public readonly struct Reading(Loan? loan) : IDisposable
+    {
+        public bool IsAllowed { get; } = loan?.TryAddReader() ?? true;
+
+        public void Dispose()
+        {
+            if (IsAllowed)
+            {
+                loan?.RemoveReader();
+            }
+        }
+    }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol.Exchange.V1;
 
@@ -44,6 +45,9 @@ internal sealed class PeerChannel(Mailbox mailbox, IPeerLink?[] links)
         Array.Clear(Sent);
         Array.Clear(Taken);
     }
+
+    /// <summary>Counts the operation's timeout from now on, so that it doesn't limit the size of an operation that makes progress.</summary>
+    public void RestartTimeout() => _started = Stopwatch.GetTimestamp();
 
     /// <summary>Adds to the number of messages that are expected from a peer.</summary>
     public void Expect(int from, int messages) => _due[from] += messages;

@@ -6,6 +6,9 @@ namespace DivCo.Collectives.Exchange;
 /// <summary>One message between two ranks of a quorum. Between processes, it travels as an <see cref="ExchangeMessage"/>.</summary>
 internal sealed record PeerMessage(MessageKind Kind, uint Epoch, ulong QuorumHash)
 {
+    /// <summary>Position among the messages of a link between processes, over all its connections. Starts at 0. Hello messages don't count.</summary>
+    public long Sequence { get; init; }
+
     public Operation Operation { get; init; }
 
     /// <summary>Index of the part that this message contains: a chunk of the buffer, or a piece of a shard's features or of a record.</summary>
@@ -28,17 +31,24 @@ internal sealed record PeerMessage(MessageKind Kind, uint Epoch, ulong QuorumHas
     /// <summary>Set only in Hello messages.</summary>
     public int ToRank { get; init; }
 
+    /// <summary>Number of the connection within its link. Set only in Hello messages.</summary>
+    public int Connection { get; init; }
+
     /// <summary>The error that made the sender leave. Empty if it finished normally. Set only in Leave messages.</summary>
     public string Reason { get; init; } = "";
 
     public bool BelongsTo(Quorum quorum) => Epoch == quorum.Epoch && QuorumHash == quorum.Hash;
 
-    public static PeerMessage Hello(Quorum quorum, int from, int to) =>
+    /// <summary>Returns the message to send if this one is dropped. The receiver waits for every number of the sequence.</summary>
+    public PeerMessage ToHeartbeat() => new(MessageKind.Heartbeat, Epoch, QuorumHash) { Sequence = Sequence };
+
+    public static PeerMessage Hello(Quorum quorum, int from, int to, int connection = 0) =>
         new(MessageKind.Hello, quorum.Epoch, quorum.Hash)
         {
             TrialId = quorum.TrialId,
             FromRank = from,
             ToRank = to,
+            Connection = connection,
         };
 
     public static PeerMessage Heartbeat(Quorum quorum) => new(MessageKind.Heartbeat, quorum.Epoch, quorum.Hash);

@@ -31,7 +31,7 @@ public sealed partial class ScriptedKill
     /// </summary>
     public const string Variable = "DIVCO_FAULT_KILL";
 
-    /// <summary>Number of the first all-reduce in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
+    /// <summary>Number of the all-reduce in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
     public const int FirstGradientBucket = 16;
 
     private static readonly Dictionary<string, KillPhase> _phases = new()

@@ -36,6 +36,14 @@ internal static class StreamAdmission
             );
         }
 
+        if (hello.Connection is < 0 or >= ConnectionCount.Max)
+        {
+            return (
+                Admission.Invalid,
+                $"expected a connection from 0 to {ConnectionCount.Max - 1}, found {hello.Connection}"
+            );
+        }
+
         if (newest is null || hello.Epoch > newest.Epoch)
         {
             return (Admission.Park, $"no rank has joined quorum {hello.Epoch} of {hello.TrialId} here yet");

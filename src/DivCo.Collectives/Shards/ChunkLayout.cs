@@ -37,7 +37,7 @@ internal readonly struct ChunkLayout
     public Range RangeOf(int chunk)
     {
         var start = chunk * _elements;
-        return start..Math.Min(start + _elements, _length);
+        return start..(start + LengthOf(chunk));
     }
 
     public int LengthOf(int chunk) => Math.Min(_elements, _length - (chunk * _elements));

@@ -5,15 +5,26 @@ namespace DivCo.Collectives.Tests.Exchange;
 public sealed class PayloadTests
 {
     [Fact]
-    public void A_payload_is_revoked_together_with_its_loan()
+    public void A_revocation_refuses_new_readers_and_waits_for_the_current_ones()
     {
         var loan = new Loan(lender: 0);
-        float[] buffer = [1, 2, 3, 4];
-        var payload = Payload.Lend(buffer, 1..3, loan);
-        Assert.Equal([2f, 3f], payload.As<float>().ToArray());
-        Assert.False(payload.Loan.IsRevoked);
-        loan.Revoke();
-        Assert.True(payload.Loan.IsRevoked);
-        payload.Release();
+        var lender = new Thread(loan.Revoke) { IsBackground = true };
+        var deadline = TimeSpan.FromMinutes(1);
+        using (new Loan.Reading(loan))
+        {
+            Assert.True(CanRead());
+            lender.Start();
+            Assert.True(SpinWait.SpinUntil(() => !CanRead(), deadline));
+            Assert.True(SpinWait.SpinUntil(() => lender.ThreadState != ThreadState.Background, deadline));
+            Assert.True(lender.IsAlive);
+        }
+
+        Assert.True(lender.Join(deadline));
+
+        bool CanRead()
+        {
+            using var reading = new Loan.Reading(loan);
+            return reading.IsAllowed;
+        }
     }
 }

@@ -58,6 +58,35 @@ public sealed class GpuHashTests
         Assert.Empty(scenario.GpuLog.Problems);
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_kill_during_a_large_exchange_with_TLS_keeps_the_hash()
+    {
+        await using var scenario = new Scenario();
+        scenario.UseNullGpus(2);
+        string[] secure = ["--tls", await scenario.Secure("submitter"), "--tokens", scenario.TokenFile()];
+        var spec = Specs
+            .Tiny(steps: 3, workers: 1)
+            .Replace("width: 4", "width: 160")
+            .Replace("{data: 4}", "{data: 2}")
+            .Replace("batch_size: 8", "batch_size: 4");
+        await scenario.Server("north", options: [.. secure, "--devices", "cuda:0"]);
+        var alone = await (await scenario.Submit(spec)).WaitForSuccess();
+
+        var south = await scenario.Server(
+            "south",
+            kill: "device=south/,update=5,phase=after_first_chunk",
+            options: [.. secure, "--devices", "cuda:1"]
+        );
+        var sweep = await scenario.Submit(spec.Replace("{workers: 1}", "{workers: 2, elastic: {min: 1, max: 2}}"));
+        Assert.Equal(Hashes.From(alone), Hashes.From(await sweep.WaitForSuccess()));
+        Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
+        Assert.Empty(scenario.GpuLog.Problems);
+
+        // A gradient of this size takes several buckets and connections.
+        Assert.Contains(scenario.GpuLog.Steps(gpu: 1, updatesPerStep: 1), update => update.UpPinned > 12 << 20);
+    }
+
     private static Task<Server> Serve(Scenario scenario, string name, int first, int count, string? kill = null) =>
         scenario.Server(
             name,

@@ -7,7 +7,7 @@ namespace DivCo.Training.Tests.Steps;
 
 public sealed class GradientSumTests
 {
-    /// <summary>The vector is longer than two buckets of the exchange. Its first element is -0 in all shards, and must stay so.</summary>
+    /// <summary>The vector takes many messages. Its first element is -0 in all shards, and must stay so.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
