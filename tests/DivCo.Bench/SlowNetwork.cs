@@ -105,7 +105,9 @@ internal sealed class SlowNetwork : IDisposable
         {
             while (_clock.Elapsed < block.Due)
             {
+#pragma warning disable RS0030 // The delay is the purpose here.
                 Thread.Sleep(1);
+#pragma warning restore RS0030
             }
 
             to.Send(block.Bytes.AsSpan(0, block.Length));
