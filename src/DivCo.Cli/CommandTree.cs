@@ -303,6 +303,14 @@ internal static class CommandTree
                 CacheCommand.Clear,
             }.WithAction(invoke, CacheCommand.RunAsync),
             new Subcommand(
+                "completion",
+                Computes.Never,
+                "Print a script that completes commands in your shell. To load it: source <(divco completion bash)"
+            )
+            {
+                CompletionCommand.Shell,
+            }.WithAction(invoke, CompletionCommand.RunAsync),
+            new Subcommand(
                 "validate",
                 Computes.Always,
                 "Check a sweep file, its images and its networks, and report all errors at once."

@@ -16,7 +16,7 @@ internal static class RootHelp
         ("Export results", ["download", "export", "checkpoints"]),
         ("Write sweep files", ["explain", "plan", "shapes", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs"]),
-        ("This machine", ["install-torch", "verify", "cache"]),
+        ("This machine", ["install-torch", "verify", "cache", "completion"]),
     ];
 
     /// <summary>Maps words that users might type to the commands that they probably mean.</summary>

@@ -10,6 +10,8 @@ namespace DivCo.Training.Torch;
 /// </summary>
 internal static unsafe class LibTorch
 {
+    private static readonly Lazy<int> _placeOfFlags = new(FindFlags);
+
     private static readonly nint _library = NativeLibrary.Load("libtorch_cpu.so", typeof(torch).Assembly, null);
 
     private static readonly delegate* unmanaged<byte*, byte*, ulong*, ulong, int> _call = (delegate* unmanaged<
@@ -98,31 +100,46 @@ internal static unsafe class LibTorch
     /// Autograd orders nodes by a counter of the thread that made them, so nodes from two threads would add their gradients in a varying order.
     /// </summary>
     /// <remarks>Gradients must be enabled.</remarks>
+    /// <exception cref="TorchUnusableException">This libtorch keeps its flags elsewhere.</exception>
     public static void OnThisThread(Action backward)
     {
-        // The flag has no exported setter. It's in the same byte of c10::AutogradState as the flag of no_grad, whose place depends on the version.
         const byte Multithreading = 1 << 3;
-        var state = new Span<byte>(
-            ((delegate* unmanaged<void*>)Symbol("_ZN3c1013AutogradState13get_tls_stateEv"))(),
-            32
-        );
-        var before = state.ToArray();
-        int place;
-        using (no_grad())
-        {
-            place = state.CommonPrefixLength(before);
-        }
-
-        state[place] &= unchecked((byte)~Multithreading);
+        ref var flags = ref GetAutogradState()[_placeOfFlags.Value];
+        var before = flags;
+        flags &= unchecked((byte)~Multithreading);
         try
         {
             backward();
         }
         finally
         {
-            state[place] = before[place];
+            flags = before;
         }
     }
+
+    /// <summary>
+    /// Finds the byte of c10::AutogradState with the flag for multithreading, which has no exported setter. From the lowest bit, the byte's flags are
+    /// gradients, inference, forward gradients, multithreading and the replay of views.
+    /// </summary>
+    private static int FindFlags()
+    {
+        const int AllFlags = 0b11111;
+        const int Defaults = 0b01101;
+        var state = GetAutogradState();
+        var before = state.ToArray();
+        using var _ = no_grad();
+        var place = state.CommonPrefixLength(before);
+        var isKnown =
+            place < state.Length && (before[place] & AllFlags) == Defaults && (before[place] ^ state[place]) == 1;
+        return isKnown
+            ? place
+            : throw new TorchUnusableException(
+                $"{TorchInstallation.Current} stores the flags of autograd in an unknown way; use PyTorch 2.10"
+            );
+    }
+
+    private static Span<byte> GetAutogradState() =>
+        new(((delegate* unmanaged<void*>)Symbol("_ZN3c1013AutogradState13get_tls_stateEv"))(), 32);
 
     /// <summary>Returns the address of a tensor's first element, in the memory of its device.</summary>
     public static nint Pointer(Tensor tensor)
