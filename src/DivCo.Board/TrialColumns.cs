@@ -1,4 +1,5 @@
 using DivCo.Board.Pages;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
@@ -9,7 +10,11 @@ namespace DivCo.Board;
 /// </summary>
 internal sealed class TrialColumns
 {
-    private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(DisplayText.State)];
+    private static readonly string[] _states =
+    [
+        .. System.Enum.GetValues<State>().Select(DisplayText.State),
+        States.CutShort,
+    ];
 
     private readonly SweepSpec _spec;
     private readonly string[] _parameters,
@@ -61,7 +66,7 @@ internal sealed class TrialColumns
     public object?[] Row(Trial trial) =>
         [
             DisplayText.Index(trial),
-            (int)trial.State,
+            Array.IndexOf(_states, trial.DescribeState()),
             CompressedJson.Round(trial.HasValue ? trial.Value : null),
             .. _parameters.Select(name =>
                 Plain(trial.Parameters.GetValueOrDefault(name), IsWords(_spec.Parameters[name]))

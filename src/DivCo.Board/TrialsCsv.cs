@@ -1,4 +1,3 @@
-using System.Text;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
@@ -9,7 +8,9 @@ namespace DivCo.Board;
 /// <summary>The table of trials.csv and of the page's downloads: one line per trial, with its parameters and latest metrics.</summary>
 public static class TrialsCsv
 {
-    public static string Write(IReadOnlyList<Trial> trials)
+    public static string Write(IReadOnlyList<Trial> trials) => string.Concat(WriteLines(trials));
+
+    public static IEnumerable<string> WriteLines(IReadOnlyList<Trial> trials)
     {
         var parameters = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
         var metrics = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
@@ -17,7 +18,7 @@ public static class TrialsCsv
         [
             new("sweep", trial => TrialId.Parse(trial.Id).Sweep),
             new("trial", trial => TrialId.Parse(trial.Id).Index),
-            new("state", trial => trial.State.ToString().ToLowerInvariant()),
+            new("state", trial => trial.DescribeState()),
             new("value", trial => trial.HasValue ? trial.Value : null),
             new("step", trial => trial.Step),
             new("steps", trial => trial.Steps),
@@ -35,13 +36,11 @@ public static class TrialsCsv
             new("reason", trial => trial.Reason),
             new("rank", trial => trial.HasRank ? trial.Rank : null),
         ];
-        var csv = new StringBuilder().AppendJoin(',', columns.Select(column => Cell(column.Name))).Append('\n');
+        yield return string.Join(',', columns.Select(column => Cell(column.Name))) + "\n";
         foreach (var trial in trials)
         {
-            csv.AppendJoin(',', columns.Select(column => Cell(column.Read(trial)))).Append('\n');
+            yield return string.Join(',', columns.Select(column => Cell(column.Read(trial)))) + "\n";
         }
-
-        return csv.ToString();
     }
 
     private static string Cell(object? value)

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using DivCo.Protocol.V1;
 using Google.Protobuf;
 
 namespace DivCo.Protocol;
@@ -20,6 +21,19 @@ public static class ResultsJson
     /// <summary>Writes a message on one line.</summary>
     public static string Write(IMessage message) =>
         ReplaceNumbers(_formatter.Format(message), ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""], null);
+
+    /// <summary>Writes a sweep on one line, in parts that hold at most one trial. The sweep must have a status.</summary>
+    public static IEnumerable<string> WriteInParts(Sweep sweep)
+    {
+        var rest = sweep.Clone();
+        rest.Status.Trials.Clear();
+        var json = JsonNode.Parse(Write(rest))!;
+        var placeholder = $"{Guid.NewGuid()}";
+        json["status"]!["trials"] = new JsonArray(placeholder);
+        var frame = json.ToJsonString().Split($"\"{placeholder}\"");
+        var trials = sweep.Status.Trials.Select((trial, i) => i == 0 ? Write(trial) : $",{Write(trial)}");
+        return trials.Prepend(frame[0]).Append(frame[1]);
+    }
 
     /// <summary>Reads the output of <see cref="Write"/>. Numbers that are null become NaN.</summary>
     /// <exception cref="InvalidDataException">The text isn't JSON of this message.</exception>

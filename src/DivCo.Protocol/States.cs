@@ -5,6 +5,13 @@ namespace DivCo.Protocol;
 /// <summary>Extensions for the states of sweeps and trials.</summary>
 public static class States
 {
+    /// <summary>The state that tables show for a trial that a time limit has stopped.</summary>
+    public const string CutShort = "cut short";
+
+    /// <summary>Returns a trial's state as all tables show it.</summary>
+    public static string DescribeState(this Trial trial) =>
+        trial.CutShort ? CutShort : trial.State.ToString().ToLowerInvariant();
+
     /// <summary>Returns true if the sweep or trial has ended. Stopped and failed ones can be resumed.</summary>
     public static bool HasEnded(this State state) => state is State.Stopped or State.Succeeded or State.Failed;
 

@@ -39,6 +39,25 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
+    public async Task A_trial_that_a_limit_cut_short_is_marked_wherever_it_appears()
+    {
+        Cluster.Change("fashion-tau/4", trial =>
+        {
+            trial.State = State.Stopped;
+            trial.CutShort = true;
+        });
+        await using var page = await Open("sweeps/fashion-tau");
+        await page.Page.Locator("#query").FillAsync("cut short");
+        await page.Page.Locator("#shown", new() { HasText = "1 of 60" }).WaitForAsync();
+        await page.Page.Locator("#table .state", new() { HasText = "cut short" }).WaitForAsync();
+        foreach (var path in (string[])["sweeps/fashion-tau/4", "compare?trials=fashion-tau/4,fashion-tau/7"])
+        {
+            await page.Go($"{Address}/{path}");
+            Assert.Equal(1, await page.Page.GetByText("cut short").CountAsync());
+        }
+    }
+
+    [Fact]
     public async Task A_new_best_trial_comes_first_while_the_page_is_open()
     {
         await using var page = await Open("sweeps/first");

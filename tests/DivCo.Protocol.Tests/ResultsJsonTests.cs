@@ -41,6 +41,21 @@ public sealed class ResultsJsonTests
     public void Null_is_read_as_NaN() =>
         Assert.Equal(_sweep.Status.Trials, ResultsJson.Read<Sweep>(ResultsJson.Write(_sweep)).Status.Trials);
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(50)]
+    public void The_parts_of_a_sweep_are_small_and_give_the_same_JSON(int trials)
+    {
+        var sweep = _sweep.Clone();
+        sweep.Status.Trials.Clear();
+        sweep.Status.Trials.Add(Enumerable.Repeat(_sweep.Status.Trials[0], trials));
+        var parts = ResultsJson.WriteInParts(sweep).ToList();
+        Assert.All(parts, part => Assert.InRange(part.Length, 0, ResultsJson.Write(_sweep).Length));
+        Assert.True(
+            JsonElement.DeepEquals(JsonElement.Parse(ResultsJson.Write(sweep)), JsonElement.Parse(string.Concat(parts)))
+        );
+    }
+
     [Fact]
     public void Zeros_and_empty_lists_are_written()
     {

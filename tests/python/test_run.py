@@ -164,6 +164,11 @@ class FirstRun(InFolder):
         self.assert_trained(generator, trained)
         self.assertLess((trained.linear.weight - generator.linear.weight).abs().max(), 0.01)
 
+    def test_a_trial_that_a_limit_cut_short_is_marked(self):
+        status = {"id": "s/0", "state": "STATE_STOPPED", "reason": "", "step": 1, "parameters": {}, "metrics": {}}
+        self.assertEqual("cut short", divco.Trial(None, {**status, "cut_short": True}).state)
+        self.assertEqual("stopped", divco.Trial(None, {**status, "cut_short": False}).state)
+
     def test_errors_have_their_fields_and_places(self):
         pathlib.Path("sweep.yaml").write_text(
             "apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: s}\nspec:\n  resources: {cuda_graphs: False}\n  trial: {tua: 1}\n")

@@ -131,7 +131,7 @@ export class Trials extends EventTarget {
   }
 
   condition(word) {
-    const state = this.states.indexOf(word);
+    const state = this.states.findIndex(name => name.split(' ').includes(word));
     if (state >= 0) return row => this.at(STATE, row) === state;
     if (/^\d+$/.test(word)) return row => this.at(TRIAL, row) === +word;
     const [name, text] = word.split(/:(.*)/s), column = this.names.indexOf(name);

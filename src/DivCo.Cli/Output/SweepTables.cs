@@ -232,7 +232,7 @@ internal static class SweepTables
                     "checkpoint",
                     withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
                 ),
-                (Display.Format(trial.State), Remark(trial)),
+                (trial.DescribeState(), Remark(trial)),
                 ("remark", trial.Remark),
             ]
         where line.Text.Length > 0
@@ -265,7 +265,7 @@ internal static class SweepTables
 
     private static Cell StateOf(Trial trial) =>
         new(
-            trial.CutShort ? "cut short" : Display.Format(trial.State),
+            trial.DescribeState(),
             trial.State switch
             {
                 State.Running => Color.Blue,

@@ -66,6 +66,7 @@ internal sealed class EventFile
 
         (_begun, _records.Position) = (true, 0);
         _records.SetLength(0);
+        _records.Capacity = 0; // the sweep keeps this object after the trial has ended
     }
 
     private void AddEvent(int step, DateTimeOffset? at, params IEnumerable<Entry> entries) =>

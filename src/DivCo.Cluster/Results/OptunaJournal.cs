@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -24,27 +23,19 @@ internal static class OptunaJournal
     private const string Worker = "divco";
 
     /// <param name="histories">The exported reports of each trial, by trial index.</param>
-    public static string Write(Sweep sweep, IReadOnlyDictionary<int, TrialExport> histories)
+    public static IEnumerable<string> WriteLines(Sweep sweep, IReadOnlyDictionary<int, TrialExport> histories)
     {
-        var journal = new StringBuilder();
-        Add(
-            new()
-            {
-                ["op_code"] = CreateStudy,
-                ["worker_id"] = Worker,
-                ["study_name"] = sweep.Id,
-                ["directions"] = (int[])[sweep.Spec.Metric.Goal == "minimize" ? Minimize : Maximize],
-            }
-        );
-        foreach (var trial in sweep.Status.Trials)
+        var study = new Dictionary<string, object?>
         {
-            Add(Row(trial, sweep.Spec, histories[TrialId.Parse(trial.Id).Index].Values));
-        }
-
-        return journal.ToString();
-
-        void Add(Dictionary<string, object?> operation) =>
-            journal.Append(JsonSerializer.Serialize(operation)).Append('\n');
+            ["op_code"] = CreateStudy,
+            ["worker_id"] = Worker,
+            ["study_name"] = sweep.Id,
+            ["directions"] = (int[])[sweep.Spec.Metric.Goal == "minimize" ? Minimize : Maximize],
+        };
+        return sweep
+            .Status.Trials.Select(trial => Row(trial, sweep.Spec, histories[TrialId.Parse(trial.Id).Index].Values))
+            .Prepend(study)
+            .Select(operation => JsonSerializer.Serialize(operation) + "\n");
     }
 
     private static Dictionary<string, object?> Row(Trial trial, SweepSpec spec, IReadOnlyDictionary<int, double> values)

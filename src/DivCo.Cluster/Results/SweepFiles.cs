@@ -132,9 +132,9 @@ internal sealed class SweepFiles(
                 await History(sweep, trial).Update(trial);
             }
 
-            Replace(folder.Summary, ResultsJson.Write(sweep) + "\n");
-            Replace(folder.TrialTable, TrialsCsv.Write(sweep.Status.Trials));
-            Replace(folder.OptunaJournal, OptunaJournal.Write(sweep, _histories));
+            Replace(folder.Summary, ResultsJson.WriteInParts(sweep).Append("\n"));
+            Replace(folder.TrialTable, TrialsCsv.WriteLines(sweep.Status.Trials));
+            Replace(folder.OptunaJournal, OptunaJournal.WriteLines(sweep, _histories));
 
             // The history is large, so write it only when a trial has ended. A resumed trial can end again with a new revision, so compare the
             // revisions.
@@ -182,10 +182,18 @@ internal sealed class SweepFiles(
         _pause = least > _leastPause ? least : _leastPause;
     }
 
-    private void Replace(string path, string content)
+    /// <summary>Writes a file part by part, so that the text of a large sweep is never in memory as a whole.</summary>
+    private void Replace(string path, IEnumerable<string> parts)
     {
         RequireClaim();
-        AtomicFile.Write(path, content);
+        AtomicFile.Write(path, file =>
+        {
+            using var writer = new StreamWriter(file, bufferSize: 1 << 14, leaveOpen: true);
+            foreach (var part in parts)
+            {
+                writer.Write(part);
+            }
+        });
     }
 
     private void RequireClaim() => getClaim?.Invoke()?.Require();

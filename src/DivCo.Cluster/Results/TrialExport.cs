@@ -141,9 +141,10 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             _pictures ??= new EventFile(Path.Combine(events, "samples"));
             _pictures.AddPicture(step, File.GetLastWriteTimeUtc(path), await File.ReadAllBytesAsync(path));
             _pictured = step;
+            await _pictures.Flush(); // after a restart, all pictures are new
         }
 
-        await (_pictures?.Flush() ?? Task.CompletedTask);
+        await (_pictures?.Flush() ?? Task.CompletedTask); // repeats a write that failed
     }
 
     /// <summary>Converts a parameter value to a number, string or bool. Null for any other kind.</summary>

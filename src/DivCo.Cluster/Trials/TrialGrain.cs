@@ -11,6 +11,7 @@ namespace DivCo.Cluster.Trials;
 /// <see cref="TrialLifecycle"/> decide, saves the decision, and carries it out.
 /// </summary>
 [ControlPlacement]
+[CollectionAgeLimit(Minutes = 2)] // the timer keeps a trial in memory until it ends
 internal sealed class TrialGrain(
     [PersistentState("trial")] IPersistentState<TrialState> record,
     ServerOptions options,
