@@ -134,6 +134,13 @@ internal static class Program
                 BenchOptions.Kills,
             }.WithAction(invoke, SweepBench.RunAsync),
             new Command(
+                "growth",
+                "Measure memory, open files and step time in each tenth of a sweep; reference: a fixed piece of work."
+            )
+            {
+                Arguments.File,
+            }.WithAction(invoke, GrowthBench.RunAsync),
+            new Command(
                 "images",
                 "Measure reading a folder of images, and the feed from its pack; references: Pillow and a DataLoader."
             )

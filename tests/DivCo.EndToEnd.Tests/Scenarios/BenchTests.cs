@@ -87,6 +87,25 @@ public sealed class BenchTests
         Positive(checkpoint.Json.GetProperty("references").GetProperty("durable_write").GetProperty("gib_s"));
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Ended_trials_leave_no_open_files()
+    {
+        await using var scenario = new Scenario();
+        var folder = Path.Combine(Installation.Repository, "tests/DivCo.Bench");
+        var spec = File.ReadAllText($"{folder}/many-trials.yaml")
+            .Replace("2000", "100")
+            .Replace("../", $"{folder}/../");
+        var bench = await Run(scenario, "growth", scenario.Write("sweep.yaml", spec), "--output", "json");
+        bench.MustSucceed();
+        var files = bench
+            .Json.GetProperty("tenths")
+            .EnumerateArray()
+            .Select(tenth => tenth.GetProperty("server").GetProperty("open_files").GetDouble())
+            .ToList();
+        Assert.InRange(files[^1], 1, files[1] + 40); // one file for each trial would add 80
+    }
+
     private static async Task<CommandResult> Run(Scenario scenario, params string[] arguments)
     {
         var process = scenario.Start("divco-bench", Installation.Benchmarks, arguments);
