@@ -24,7 +24,28 @@ public static class PrivateFolder
     }
 
     /// <summary>Returns true if a folder belongs to this user and nobody else can enter it.</summary>
-    public static bool IsMine(string path)
+    public static bool IsMine(string path) =>
+        Directory.Exists(path)
+        && FindOwner(path) == UserId()
+        && new DirectoryInfo(path).LinkTarget is null
+        && (File.GetUnixFileMode(path) & ~UnixFileMode.SetGroup) == Owner; // a folder inherits this bit, for example in a pod's volume
+
+    /// <summary>Returns a folder's owner, such as "user alice", or "user 1001" if the machine has no name for that user.</summary>
+    public static string DescribeOwner(string path)
+    {
+        if (FindOwner(path) is not { } owner)
+        {
+            return "another user";
+        }
+
+        var account = FindAccount(owner);
+        return account == 0 ? $"user {owner}" : $"user {Marshal.PtrToStringUTF8(Marshal.ReadIntPtr(account))}";
+    }
+
+    /// <summary>Returns the effective user id of this process.</summary>
+    public static uint UserId() => GetEffectiveUser();
+
+    private static uint? FindOwner(string path)
     {
         const int CurrentFolder = -100,
             NoFollow = 0x100,
@@ -32,15 +53,15 @@ public static class PrivateFolder
             OwnerAt = 20,
             Size = 256;
         var status = new byte[Size];
-        return Directory.Exists(path)
-            && Status(CurrentFolder, Encoding.UTF8.GetBytes(path + "\0"), NoFollow, ModeAndOwner, status) == 0
-            && BitConverter.ToUInt32(status, OwnerAt) == UserId()
-            && new DirectoryInfo(path).LinkTarget is null
-            && (File.GetUnixFileMode(path) & ~UnixFileMode.SetGroup) == Owner; // a folder inherits this bit, for example in a pod's volume
+        return Status(CurrentFolder, Encoding.UTF8.GetBytes(path + "\0"), NoFollow, ModeAndOwner, status) == 0
+            ? BitConverter.ToUInt32(status, OwnerAt)
+            : null;
     }
 
-    /// <summary>Returns the effective user id of this process.</summary>
-    public static uint UserId() => GetEffectiveUser();
+    /// <summary>Returns a <c>struct passwd</c>, whose first field is the name. The next call overwrites it.</summary>
+    [DllImport("libc", EntryPoint = "getpwuid")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static extern nint FindAccount(uint user);
 
     [DllImport("libc", EntryPoint = "geteuid")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]

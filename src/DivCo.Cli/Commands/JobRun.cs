@@ -288,7 +288,8 @@ internal sealed class JobRun(
         IPAddress[] named = [];
         try
         {
-            named = Dns.GetHostAddresses(Dns.GetHostName());
+            // For this machine's own name, .NET appends the addresses of all interfaces.
+            named = [.. Dns.GetHostAddresses(Dns.GetHostName()).Where(address => !address.IsIPv6LinkLocal).Take(1)];
         }
         catch (SocketException) { }
 

@@ -159,7 +159,7 @@ internal sealed record JobTask(int Rank, TaskNote? Note = null, DateTime Touched
         Note switch
         {
             null =>
-                $"task {Rank} hasn't appeared in the results folder; all tasks must run the same command, and all nodes must share the folder",
+                $"task {Rank} hasn't appeared in the results folder; all tasks must run the same command, and all nodes must share the folder; to train in this task alone, set SLURM_STEP_NUM_TASKS=1",
             { HasEnded: true } => $"task {Rank} on {Note.Host} has ended",
             _ => $"task {Rank} on {Note.Host} has been silent for {ServerGroup.OutageTimeout.TotalSeconds} s",
         };

@@ -1,4 +1,5 @@
 using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
@@ -16,6 +17,11 @@ internal sealed class ResultsFolder : IDisposable
     public ResultsFolder(string path, bool locks = true)
     {
         Path = System.IO.Path.GetFullPath(path);
+        if (WritableFolder.FindOtherOwner(Layout.Records) is { } problem)
+        {
+            throw new CommandException(ExitCode.Usage, $"--results {path}: {problem}");
+        }
+
         try
         {
             Directory.CreateDirectory(Layout.ServerLogs);

@@ -19,11 +19,10 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
     public bool HasGpus { get; init; }
 
     /// <summary>Null outside of a job.</summary>
-    public static SlurmJob? Current { get; } =
-        Read(Environment.GetEnvironmentVariable, !Console.IsInputRedirected || !Console.IsErrorRedirected);
+    public static SlurmJob? Current { get; } = Read(Environment.GetEnvironmentVariable, HasTerminal());
 
     /// <inheritdoc cref="Current"/>
-    /// <param name="hasTerminal">True if this process was started from a terminal.</param>
+    /// <param name="hasTerminal">True if this process or its task has a terminal.</param>
     public static SlurmJob? Read(Func<string, string?> variable, bool hasTerminal = false)
     {
         int Count(string name, int absent) => (int)(ParseNumber(variable(name)) ?? absent);
@@ -77,6 +76,18 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
 
             await Task.Delay(left < _period ? left : _period, cancel);
         }
+    }
+
+    /// <summary>Looks at the task's first process too, because nohup, pipes and Python hide its terminal from this one.</summary>
+    private static bool HasTerminal()
+    {
+        if (!Console.IsInputRedirected || !Console.IsErrorRedirected)
+        {
+            return true;
+        }
+
+        var task = ParseNumber(Environment.GetEnvironmentVariable("SLURM_TASK_PID"));
+        return new FileInfo($"/proc/{task}/fd/0").LinkTarget?.StartsWith("/dev/pts/", StringComparison.Ordinal) == true;
     }
 
     private static long? ParseNumber(string? text) =>

@@ -102,7 +102,7 @@ internal static class ServerOptionsRules
         try
         {
             var chosen = results == "" ? "" : RecordsFolder.Choose(results, ServerSettings.UserData());
-            if (Directory.Exists(chosen) && WritableFolder.FindOtherOwner(chosen) is { } problem)
+            if (WritableFolder.FindOtherOwner(chosen) is { } problem)
             {
                 configuration.AddError(nameof(ServerSettings.Results), problem);
                 return "";

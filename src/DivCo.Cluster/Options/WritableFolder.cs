@@ -42,12 +42,12 @@ internal static class WritableFolder
     {
         try
         {
-            _ = Directory.EnumerateFileSystemEntries(records).Any();
+            _ = Directory.Exists(records) && Directory.EnumerateFileSystemEntries(records).Any();
             return null;
         }
         catch (UnauthorizedAccessException)
         {
-            return $"its records belong to another user, whom 'ls -ld {records}' shows; only that user can train there, so choose another folder with --results";
+            return $"its records belong to {PrivateFolder.DescribeOwner(records)}; only that user can train there, so choose another folder with --results";
         }
     }
 

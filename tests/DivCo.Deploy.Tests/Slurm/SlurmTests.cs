@@ -68,6 +68,23 @@ public sealed partial class SlurmTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_interactive_shell_is_one_task_even_under_nohup()
+    {
+        WriteSweep(2);
+        Write(
+            "typed",
+            """
+            divco run sweep.yaml --devices cpu:2 --results first && nohup divco run sweep.yaml --devices cpu:2 >log 2>&1; exit
+
+            """
+        );
+
+        // tail keeps the terminal's input open.
+        await _slurm.AsUser("tail -f typed | script -qec 'srun --ntasks=4 --pty bash' /dev/null");
+        Assert.Mentions(File.ReadAllText(_slurm.PathOf("log")), "tiny/0", "succeeded");
+    }
+
+    [Fact]
     public async Task A_job_keeps_out_strangers_and_a_second_job_and_saves_at_a_warning()
     {
         WriteSweep(Never);

@@ -33,6 +33,59 @@ public sealed class SurroundingsTests
         Assert.Mentions(result.Errors, "--devices cpu");
     }
 
+    /// <summary>Both nodes' names resolve to loopback, and their first network leads nowhere.</summary>
+    [Fact]
+    public async Task The_nodes_of_a_job_meet_on_the_network_of_their_default_route()
+    {
+        Assert.SkipWhen(Network.FindSkipReason() is not null, "this machine can't create networks");
+        await using var scenario = new Scenario();
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 2));
+        const string Script = """
+            mount -t tmpfs tmpfs /run
+            echo "127.0.1.1 localhost $HOSTNAME" >hosts
+            mount --bind hosts /etc/hosts
+            for i in 0 1; do
+                ip netns add node$i
+                ip -n node$i link add docker0 type veth peer unused
+            done
+            ip link add eth0 netns node0 type veth peer eth0 netns node1
+            for i in 0 1; do
+                ip -n node$i address add 172.17.0.1/16 dev docker0
+                ip -n node$i address add 10.9.0.1$i/24 dev eth0
+                for link in lo docker0 unused eth0; do ip -n node$i link set $link up; done
+                ip -n node$i route add default via 10.9.0.1
+            done
+            export SLURM_JOB_ID=7 SLURM_STEP_ID=0 SLURM_STEP_NUM_TASKS=2 SLURM_JOB_NUM_NODES=2
+            SLURM_PROCID=1 SLURM_NODEID=1 ip netns exec node1 "$0" run sweep.yaml --devices cpu:1 &
+            SLURM_PROCID=0 SLURM_NODEID=0 ip netns exec node0 "$0" run sweep.yaml --devices cpu:1
+            wait $!
+            """;
+        var job = scenario.Start("job", "unshare", ["--net", "--mount", "bash", "-ec", Script, Installation.Divco]);
+        Assert.True(await job.WaitForExit(Deadline.Training) == 0, $"{job}");
+    }
+
+    [Theory]
+    [InlineData("run sweep.yaml", "nobody")]
+    [InlineData("serve --no-restart", "54321")]
+    public async Task A_results_folder_of_a_colleague_is_refused_with_the_name_of_its_owner(
+        string command,
+        string owner
+    )
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root can give a folder to another user");
+        await using var scenario = new Scenario();
+        scenario.Write("sweep.yaml", Specs.Tiny());
+
+        // Without its capabilities, root is like any other user.
+        var script = $"""
+            install -d -m 700 -o {owner} results/.divco/records
+            exec setpriv --bounding-set -all --inh-caps -all "$0" {command} --results results
+            """;
+        var refused = scenario.Start("divco", "bash", ["-ec", script, Installation.Divco]);
+        Assert.True(await refused.WaitForExit() == 2, $"{refused}");
+        Assert.Mentions(refused.Errors.Text, $"user {owner}", "--results");
+    }
+
     [Fact]
     public async Task A_login_node_can_ask_conda_for_the_build_for_GPUs()
     {
