@@ -351,6 +351,7 @@ internal static class CommandTree
                 Computes.Never,
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
+            MachineReport.CreateTestCommand(invoke),
             NetworkCheck.CreateTestCommand(invoke, NetworkTest.Command),
             NetworkCheck.CreateTestCommand(invoke, NetworkTest.OutlineCommand),
             NetworkCheck.CreateCompareCommand(invoke),

@@ -17,6 +17,17 @@ public sealed class FolderProbe : IDisposable
     public static bool IsIn(string folder, string id) =>
         Guid.TryParse(id, out var probe) && File.Exists(PathOf(folder, probe));
 
+    /// <summary>Waits for as long as a folder's file system hangs. An error counts as an answer.</summary>
+    public static Task WaitForAnswerAsync(string folder) =>
+        Task.Run(() =>
+        {
+            try
+            {
+                new FolderProbe(folder).Dispose();
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException) { }
+        });
+
     public void Dispose() => _file.Dispose();
 
     private static string PathOf(string folder, Guid id) => Path.Combine(folder, $".divco-probe-{id:N}");

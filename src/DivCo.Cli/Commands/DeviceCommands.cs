@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 
@@ -14,7 +13,7 @@ internal static class DeviceCommands
     {
         if (arguments.GetValue(Arguments.Here))
         {
-            return await Computation.RunAsync(() => MachineReport.Write(terminal), cancel);
+            return await MachineReport.WriteAsync(terminal, cancel);
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);

@@ -63,7 +63,8 @@ internal static class ServeCommand
         var server = arguments.GetValue(Arguments.ServerPath) ?? ChildProcess.Program;
         var hasParent = arguments.GetResult("--parent-pid") is OptionResult { Implicit: false };
         string[] parent = hasParent ? [] : ["--parent-pid", $"{Environment.ProcessId}"];
-        var named = ServerCommand.Configure(arguments).Settings.ReadyFile;
+        var settings = ServerCommand.Configure(arguments).Settings;
+        var named = settings.ReadyFile;
         var readyFile = string.IsNullOrEmpty(named) ? Path.Combine(scratch, "ready.json") : named;
         string[] ready = named is null ? ["--ready-file", readyFile] : [];
         string[] words = [.. arguments.Tokens.Select(token => token.Value), NoRestart.Name, .. parent, .. ready];
@@ -73,7 +74,7 @@ internal static class ServeCommand
         {
             var wasKilled = false;
             var code = await ForegroundProcess.RunAsync(server, words, cancel, async process =>
-                wasKilled = await LivenessProbe.WaitForExitAsync(process, readyFile, cancel)
+                wasKilled = await LivenessProbe.WaitForExitAsync(process, readyFile, settings.Results, cancel)
             );
             if (wasKilled)
             {

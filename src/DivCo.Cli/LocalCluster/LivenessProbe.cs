@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using DivCo.Cli.Connection;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -18,14 +19,20 @@ internal static class LivenessProbe
 
     /// <summary>Waits until a server has exited, and kills it if it no longer answers. Returns true if it was killed.</summary>
     /// <param name="readyFile">The file with the server's address. The probes begin when it exists.</param>
+    /// <param name="results">The results folder. While it hangs, no miss counts: a kill would only lose the steps in memory.</param>
     /// <param name="cancel">Ends only the wait. The probes go on, so that a shutdown doesn't wait for a frozen server to save.</param>
-    public static Task<bool> WaitForExitAsync(Process server, string readyFile, CancellationToken cancel) =>
-        ProbeAsync(server, readyFile).WaitAsync(cancel);
+    public static Task<bool> WaitForExitAsync(
+        Process server,
+        string readyFile,
+        string results,
+        CancellationToken cancel
+    ) => ProbeAsync(server, readyFile, results).WaitAsync(cancel);
 
-    private static async Task<bool> ProbeAsync(Process server, string readyFile)
+    private static async Task<bool> ProbeAsync(Process server, string readyFile, string results)
     {
         using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { Timeout = _period };
         var exit = server.WaitForExitAsync();
+        var folder = Task.CompletedTask;
         Uri? admin = null;
         for (var misses = 0; misses < MaxMisses; )
         {
@@ -36,7 +43,11 @@ internal static class LivenessProbe
                 return false;
             }
 
-            misses = await answer ? 0 : misses + 1;
+            misses = await answer || !folder.IsCompleted ? 0 : misses + 1;
+            if (misses > 0)
+            {
+                folder = FolderProbe.WaitForAnswerAsync(results);
+            }
         }
 
         server.Kill(entireProcessTree: true);

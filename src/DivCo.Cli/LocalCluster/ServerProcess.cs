@@ -147,7 +147,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
     /// <summary>Waits until the process has exited, and returns the reason.</summary>
     public async Task<ServerEndedException> WaitForExitAsync(CancellationToken cancel)
     {
-        var wasKilled = await LivenessProbe.WaitForExitAsync(process, options.ReadyFile, cancel);
+        var wasKilled = await LivenessProbe.WaitForExitAsync(process, options.ReadyFile, options.Folder.Path, cancel);
         var end = wasKilled ? LivenessProbe.Verdict : DescribeExit(process.ExitCode);
         return CreateEndedException($"server {options.Name} {end}", process.ExitCode);
     }

@@ -69,16 +69,18 @@ internal static class ChildProcess
 
 internal sealed record ChildResult(int ExitCode, string Output, string Errors)
 {
+    private const string Ours = "divco: ";
+
+    /// <summary>The errors that the command itself has printed.</summary>
+    public List<string> Messages =>
+        [.. Lines.Where(line => line.StartsWith(Ours, StringComparison.Ordinal)).Select(line => line[Ours.Length..])];
+
+    private string[] Lines =>
+        Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+
     /// <summary>Returns why the command failed: its own messages, or libtorch's output if libtorch aborted the process.</summary>
-    public string DescribeFailure()
-    {
-        const string Ours = "divco: ";
-        var lines = Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-        var messages = lines
-            .Where(line => line.StartsWith(Ours, StringComparison.Ordinal))
-            .Select(line => line[Ours.Length..]);
-        return messages.Any()
-            ? string.Join('\n', messages)
-            : $"libtorch cannot compile it and ended with code {ExitCode}: {lines.FirstOrDefault(line => line.Length > 0 && !line.StartsWith("terminate called", StringComparison.Ordinal)) ?? "it gives no reason"}";
-    }
+    public string DescribeFailure() =>
+        Messages.Count > 0
+            ? string.Join('\n', Messages)
+            : $"libtorch cannot compile it and ended with code {ExitCode}: {Lines.FirstOrDefault(line => line.Length > 0 && !line.StartsWith("terminate called", StringComparison.Ordinal)) ?? "it gives no reason"}";
 }

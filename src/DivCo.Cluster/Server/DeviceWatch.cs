@@ -1,10 +1,8 @@
-using System.Text.Json;
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Server;
 
@@ -30,13 +28,21 @@ internal sealed class DeviceWatch(
 
         using var timer = new PeriodicTimer(_watchPeriod, time);
         var last = time.GetTimestamp();
+        var probe = Task.CompletedTask;
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             var elapsed = time.GetElapsedTime(last);
             last = time.GetTimestamp();
             foreach (var session in devices.Sessions)
             {
-                session.Watch(options.Patience, elapsed);
+                // A worker that waits for the file system can't stop either, but its device is fine, and a restart wouldn't help.
+                var isExcused = session.IsStalled && !probe.IsCompleted;
+                session.Watch(options.Patience, isExcused ? TimeSpan.Zero : elapsed);
+            }
+
+            if (probe.IsCompleted && devices.Sessions.Any(session => session.IsStalled))
+            {
+                probe = FolderProbe.WaitForAnswerAsync(options.Results);
             }
         }
     }
@@ -59,47 +65,6 @@ internal sealed class DeviceWatch(
         }
     }
 
-    /// <summary>Runs <c>divco devices --here</c> with only this GPU. Returns the failure, or null if the GPU works.</summary>
-    private string? TestInChild(Gpu gpu)
-    {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(lifetime.ApplicationStopping);
-        deadline.CancelAfter(options.Patience);
-        try
-        {
-            var test = ChildProcess.RunAsync(
-                ["devices", "--here", "-o", "json"],
-                [],
-                dataRoot: null,
-                deadline.Token,
-                gpu.Id
-            );
-            var result = test.GetAwaiter().GetResult();
-            if (result.ExitCode == ServerExitCode.Aborted)
-            {
-                return $"{gpu} aborted its test: {result.Errors.Split('\n').FirstOrDefault(TorchError.IsGpuFault)?.Trim() ?? "libtorch gives no reason"}";
-            }
-
-            var report = JsonSerializer.Deserialize<TestReport>(result.Output, JsonSerializerOptions.Web);
-            if (result.ExitCode == 0 && report?.Gpus is [_])
-            {
-                return null;
-            }
-
-            // The child sees only this GPU, so it calls it cuda:0.
-            var cause = report
-                ?.Obstacles?.FirstOrDefault()
-                ?.Replace("cuda:0", $"cuda:{gpu.Number}", StringComparison.Ordinal);
-            return cause ?? $"the test of {gpu} ended with code {result.ExitCode}";
-        }
-        catch (OperationCanceledException) when (!lifetime.ApplicationStopping.IsCancellationRequested)
-        {
-            return $"{gpu} didn't finish its test within {options.Patience.TotalSeconds:0} s; check it with nvidia-smi";
-        }
-        catch (Exception e) when (e is JsonException or System.ComponentModel.Win32Exception)
-        {
-            return $"the test of {gpu} gave no result; to see why, run divco devices --here";
-        }
-    }
-
-    private sealed record TestReport(JsonElement[]? Gpus, string[]? Obstacles);
+    private string? TestInChild(Gpu gpu) =>
+        GpuTest.RunAsync(gpu, options.Patience, lifetime.ApplicationStopping).GetAwaiter().GetResult();
 }

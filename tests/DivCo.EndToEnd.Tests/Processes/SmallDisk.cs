@@ -24,6 +24,26 @@ internal sealed class SmallDisk : IDisposable
         return new SmallDisk(path);
     }
 
+    /// <summary>Mounts a file system that supports <see cref="Freeze"/>. Skips the test if this machine can't.</summary>
+    public static SmallDisk MountFreezable(string path)
+    {
+        Directory.CreateDirectory(path);
+        var refusal = Run(
+            "sh",
+            "-c",
+            """mkfs.ext4 -q "$0.image" 64M >/dev/null && mount -o loop "$0.image" "$0" """,
+            path
+        );
+        Assert.SkipWhen(refusal is not null, $"No small disk could be mounted: {refusal}");
+        return new SmallDisk(path);
+    }
+
+    /// <summary>Blocks all writes for a while, and then returns. A shell ends the freeze, even if the test is killed.</summary>
+    public void Freeze(int seconds) =>
+        Assert.Null(
+            Run("setsid", "--wait", "sh", "-c", $"""fsfreeze -f "$0" && sleep {seconds} && fsfreeze -u "$0" """, _path)
+        );
+
     /// <summary>Fills the disk page by page, so that no free page is left.</summary>
     public void Fill()
     {

@@ -64,8 +64,9 @@ public sealed class BadNightTests(ITestOutputHelper output)
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0,1,2,3", "-o", "json");
         Assert.Mentions(result.Errors, "cuda:0", "set aside", "other programs", "cuda:1", "set aside");
 
-        await scenario.Server("north", options: ["--devices", "gpu"]);
+        var server = await scenario.Server("north", options: ["--devices", "gpu"]);
         Assert.Mentions((await scenario.Run("devices")).Output, "set aside", "set aside", "free", "free");
+        await AssertPageAndMetricsShowTwoSetAside(scenario, server);
         var sweep = await scenario.Submit(Specs.Tiny(steps: 2, workers: 4));
         File.Delete(faults[0]);
         await sweep.WaitUntil("a reason to wait", now => now.Status.Trials.Any(trial => trial.Waiting.Contains("ECC")));
@@ -121,6 +122,77 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Mentions(command.Errors.Text, "silo-0", "killed", "60 s");
     }
 
+    [Fact]
+    public async Task Serve_replaces_a_server_that_no_longer_answers()
+    {
+        await using var scenario = new Scenario();
+        string[] ports = ["--api-port=0", "--admin-port=0", "--exchange-port=0", "--silo-port=0", "--gateway-port=0"];
+        var serve = scenario.Divco(["serve", "--devices", "sim:1", .. ports]);
+        await serve.WaitForLine("is up as");
+        var frozen = scenario.Processes.Servers().Single();
+        Signals.Send(frozen, Signal.Stop);
+        await Deadline.Until(
+            "a second server",
+            () => $"{serve}".Split("is up as").Length > 2,
+            Deadline.Training,
+            serve.ToString
+        );
+        Assert.Mentions(serve.Errors.Text, "killed", "60 s");
+        Assert.NotEqual(frozen, scenario.Processes.Servers().Single());
+    }
+
+    [Fact]
+    public async Task The_report_of_a_machine_names_a_broken_and_a_hung_GPU()
+    {
+        await using var scenario = CreateScenario(gpus: 3);
+        scenario.Write("1.broken", "");
+        scenario.Write("2.hung", "");
+        var result = await scenario.Run("devices", "--here", "-o", "json");
+        result.MustEndWith(1);
+        Assert.Collection(
+            result.Json.GetProperty("obstacles").EnumerateArray().Take(2),
+            broken => Assert.Mentions($"{broken}", "cuda:1", "ECC"),
+            hung => Assert.Mentions($"{hung}", "cuda:2", "nvidia-smi")
+        );
+    }
+
+    [Fact]
+    public async Task A_trial_that_its_time_limit_cut_short_is_marked()
+    {
+        await using var scenario = new Scenario();
+        var spec = Specs
+            .Tiny(steps: 100_000, workers: 1, every: 100_000)
+            .Replace("max_failed: 2", "max_trial_hours: 0.0001");
+        var sweep = Parse(await scenario.Run("run", scenario.Write("sweep.yaml", spec), "--id", "short", "-o", "json"));
+        Assert.True(sweep.Status.Trials[0].CutShort);
+        Assert.Mentions((await scenario.Run("get", "short")).Output, "cut short");
+        Assert.Mentions(File.ReadAllText(Path.Combine(scenario.Results, "short/trials.csv")), "cut short");
+    }
+
+    /// <summary>The pause is the fault. It's longer than the limit for a hang, and than the supervisor's patience.</summary>
+    [Fact]
+    public async Task A_hanging_file_system_is_no_hang_of_the_device()
+    {
+        await using var scenario = new Scenario();
+        using var disk = SmallDisk.MountFreezable(scenario.Results);
+        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "0.25";
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 40, workers: 1, every: 10));
+        var command = scenario.Divco("run", "sweep.yaml", "--id", "frozen", "-o", "json");
+        var metrics = Path.Combine(scenario.Results, "frozen/trials/0/metrics.jsonl");
+        await Deadline.Until(
+            "a report",
+            () => new FileInfo(metrics) is { Exists: true, Length: > 0 },
+            Deadline.Training
+        );
+        disk.Freeze(seconds: 100);
+
+        var sweep = Parse(new(await command.WaitForExit(Deadline.Training), command.Output.Text, command.Errors.Text));
+        output.WriteLine($"{command.Errors.Text}\n{ReadLog(scenario, "silo-0")}");
+        Assert.Equal(State.Succeeded, sweep.Status.Trials[0].State);
+        Assert.DoesNotContain("hung", ReadLog(scenario, "silo-0"), StringComparison.Ordinal);
+        Assert.DoesNotContain("restarting", command.Errors.Text, StringComparison.Ordinal);
+    }
+
     /// <summary>The pause is the fault. It's longer than the trial's limit, the limit for a hang, and the supervisor's patience.</summary>
     [Fact]
     public async Task A_suspended_job_is_no_hang_and_uses_up_no_time_limit()
@@ -164,6 +236,20 @@ public sealed class BadNightTests(ITestOutputHelper output)
         );
         Assert.Equal(State.Succeeded, Parse(await scenario.Run("get", "mute", "-o", "json")).Status.State);
         Assert.Equal(1, await StartRedirected(scenario, ">/dev/full", "get", "mute").WaitForExit());
+    }
+
+    private static async Task AssertPageAndMetricsShowTwoSetAside(Scenario scenario, Server server)
+    {
+        var cancel = TestContext.Current.CancellationToken;
+        using var browser = new HttpClient();
+        var login = new Uri(await scenario.Divco("board").WaitForLine("/login?key="));
+        await browser.GetStringAsync(login, cancel);
+        var page = await browser.GetStringAsync(new Uri(login, "devices"), cancel);
+        Assert.Mentions(page, "set aside", "other programs", "set aside", "cuda:1");
+
+        // The dashboard draws this gauge by its label.
+        var metrics = await browser.GetStringAsync(new Uri(server.Admin, "metrics"), cancel);
+        Assert.Matches("""divco_device_count\{.*divco_state="set_aside".*\} 2\b""", metrics);
     }
 
     private static DivcoProcess StartRedirected(Scenario scenario, string redirection, params string[] arguments) =>

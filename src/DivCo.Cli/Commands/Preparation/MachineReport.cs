@@ -1,4 +1,8 @@
+using System.CommandLine;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
@@ -10,30 +14,33 @@ internal static class MachineReport
 {
     private const double Gibi = 1L << 30;
 
-    public static ExitCode Write(Terminal terminal)
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(90);
+
+    public static async Task<ExitCode> WriteAsync(Terminal terminal, CancellationToken cancel)
     {
-        var driver = GpuDriver.Read();
-        var (libtorch, missing) = Find();
+        var (driver, usedBytes) = await ReadDriverAsync(cancel);
+        var (libtorch, missing) = await Computation.RunAsync(Find, cancel);
         var obstacles = FindProblems(driver, libtorch, missing).ToList();
         var unusable = obstacles.FirstOrDefault();
         var code = libtorch is null ? ExitCode.Failed : ExitCode.Ok;
         if (obstacles.Count == 0)
         {
-            // This machine can train on GPUs. Still report problems that affect only some GPUs or some kernels.
-            obstacles.AddRange(driver.Gpus.Select(TestGpu).OfType<string>());
+            // This machine can train on GPUs. Still report problems that affect only some of them.
+            var failures = await Task.WhenAll(driver.Gpus.Select(gpu => GpuTest.RunAsync(gpu, _timeout, cancel)));
+            obstacles.AddRange(failures.OfType<string>());
             code = obstacles.Count > 0 ? ExitCode.Failed : code;
-            obstacles.AddRange(libtorch!.MissingLibraries());
         }
 
+        obstacles.AddRange(libtorch?.MissingLibraries() ?? []);
         if (terminal.Json)
         {
-            terminal.WriteJson(ToJson(driver, libtorch, unusable, obstacles));
+            terminal.WriteJson(ToJson(driver, usedBytes, libtorch, unusable, obstacles));
             return code;
         }
 
         foreach (var gpu in driver.Gpus)
         {
-            var used = Nvml.ReadUsedBytes(gpu.Id) is { } bytes ? $"{bytes / Gibi:0.0} of " : "";
+            var used = usedBytes[gpu.Number] is { } bytes ? $"{bytes / Gibi:0.0} of " : "";
             terminal.Out.WriteLine(
                 $"cuda:{gpu.Number}  {gpu.Model}, {used}{gpu.MemoryBytes / Gibi:0.0} GiB, compute capability {gpu.ComputeCapability}, GPU-{gpu.Id}"
             );
@@ -66,6 +73,25 @@ internal static class MachineReport
         return code;
     }
 
+    public static Command CreateTestCommand(Invocation invoke)
+    {
+        var number = new Argument<int>("number");
+        var command = new Subcommand(
+            GpuTest.Command,
+            Computes.Always,
+            "Used by divco itself, to try a GPU in a separate process."
+        )
+        {
+            number,
+        };
+        command.Hidden = true;
+        return command.WithAction(invoke, (arguments, _, _) =>
+        {
+            GpuTest.RunHere(arguments.GetValue(number));
+            return Task.FromResult(ExitCode.Ok);
+        });
+    }
+
     /// <summary>Returns all problems that prevent training on this machine's GPUs, each with its solution.</summary>
     /// <param name="missing">The reason why libtorch can't be loaded. Null if it can.</param>
     private static IEnumerable<string> FindProblems(GpuDriver driver, TorchInstallation? libtorch, string? missing) =>
@@ -73,17 +99,26 @@ internal static class MachineReport
             ? ((string?[])[driver.Missing, missing]).OfType<string>()
             : DeviceSlot.FindProblems(driver, libtorch.Cuda, $"{libtorch}");
 
-    /// <summary>Tests a GPU by computing something on it. Returns the error, or null if the GPU works.</summary>
-    private static string? TestGpu(Gpu gpu)
+    /// <summary>Returns the driver's GPUs, and the memory in use on each.</summary>
+    /// <exception cref="CommandException">The driver doesn't answer.</exception>
+    private static async Task<(GpuDriver Driver, long?[] UsedBytes)> ReadDriverAsync(CancellationToken cancel)
     {
         try
         {
-            _ = gpu.Open();
-            return null;
+            return await Task.Run(Read, cancel).WaitAsync(_timeout, cancel);
         }
-        catch (TorchUnusableException e)
+        catch (TimeoutException)
         {
-            return e.Message;
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the GPU driver did not answer within {_timeout.TotalSeconds} s; check it with nvidia-smi"
+            );
+        }
+
+        static (GpuDriver, long?[]) Read()
+        {
+            var driver = GpuDriver.Read();
+            return (driver, [.. driver.Gpus.Select(gpu => Nvml.ReadUsedBytes(gpu.Id))]);
         }
     }
 
@@ -102,6 +137,7 @@ internal static class MachineReport
 
     private static object ToJson(
         GpuDriver driver,
+        long?[] usedBytes,
         TorchInstallation? libtorch,
         string? unusable,
         List<string> obstacles
@@ -114,7 +150,7 @@ internal static class MachineReport
                 id = $"GPU-{gpu.Id}",
                 gpu.Model,
                 gpu.MemoryBytes,
-                memory_used_bytes = Nvml.ReadUsedBytes(gpu.Id),
+                memory_used_bytes = usedBytes[gpu.Number],
                 compute_capability = $"{gpu.ComputeCapability}",
             }),
             cpu = new { threads = Environment.ProcessorCount, Processor.Model },
@@ -126,6 +162,7 @@ internal static class MachineReport
                     libtorch.Folder,
                     libtorch.Version,
                     cuda = libtorch.Cuda?.ToString(),
+                    is_complete = !libtorch.MissingLibraries().Any(),
                 },
             gpus_unusable = unusable,
             obstacles,

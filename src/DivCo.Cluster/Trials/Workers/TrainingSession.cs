@@ -73,7 +73,7 @@ internal sealed class TrainingSession : IDisposable
     private int _hangs;
 
     /// <summary>Null until the present trial is first watched.</summary>
-    private StallWatch? _watch;
+    private volatile StallWatch? _watch;
 
     /// <summary>True if the thread hangs, so that nobody waits for it any more.</summary>
     private bool _isHung;
@@ -136,6 +136,9 @@ internal sealed class TrainingSession : IDisposable
             };
         }
     }
+
+    /// <summary>True if the worker has used up half of its time without progress.</summary>
+    public bool IsStalled => _watch?.Obstacle is not null;
 
     /// <summary>Samples the worker's progress, and does what <see cref="StallWatch"/> decides. Call it about once a second.</summary>
     /// <param name="elapsed">Time since the last call.</param>

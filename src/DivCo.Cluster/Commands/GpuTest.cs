@@ -1,0 +1,64 @@
+using System.ComponentModel;
+using DivCo.Cluster.Options;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cluster.Commands;
+
+/// <summary>The test of one GPU in a child process. A broken GPU can abort or block the process that opens it.</summary>
+internal static class GpuTest
+{
+    /// <summary>The hidden command that calls <see cref="RunHere"/>.</summary>
+    public const string Command = "test-gpu";
+
+    /// <summary>Returns why a GPU can't be used. Null if it works.</summary>
+    public static async Task<string?> RunAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(limit);
+        try
+        {
+            var result = await ChildProcess.RunAsync(
+                [Command, $"{gpu.Number}"],
+                [],
+                dataRoot: null,
+                deadline.Token,
+                gpu.Id
+            );
+            return result.ExitCode == 0 ? null : DescribeFailure(gpu, result);
+        }
+        catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
+        {
+            return $"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi";
+        }
+        catch (Win32Exception e)
+        {
+            return $"the test of {gpu} didn't start: {e.Message}";
+        }
+    }
+
+    /// <summary>Computes on the only GPU that this process sees.</summary>
+    /// <param name="number">The user's number of that GPU, for messages.</param>
+    /// <exception cref="TorchUnusableException">The GPU is gone, or doesn't compute correctly.</exception>
+    public static void RunHere(int number)
+    {
+        var driver = GpuDriver.Read();
+        if (driver.Gpus is not [var gpu, ..])
+        {
+            throw new TorchUnusableException($"cuda:{number} is gone: {driver.Missing}");
+        }
+
+        TorchRuntime.Initialise();
+        _ = (gpu with { Number = number }).Open();
+    }
+
+    private static string DescribeFailure(Gpu gpu, ChildResult result)
+    {
+        if (result.Messages is [var message, ..])
+        {
+            return message;
+        }
+
+        var fault = result.Errors.Split('\n').FirstOrDefault(TorchError.IsGpuFault)?.Trim();
+        return $"the test of {gpu} ended with code {result.ExitCode}: {fault ?? "libtorch gives no reason"}";
+    }
+}
