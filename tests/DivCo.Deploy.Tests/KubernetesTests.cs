@@ -11,13 +11,18 @@ public sealed class KubernetesTests
     private const int Skipped = 77;
 
     [Fact]
-    public async Task Two_teams_follow_the_page_and_get_the_weights_of_a_local_run()
+    public Task Two_teams_follow_the_page_and_get_the_weights_of_a_local_run() => Run("tests/kubernetes/run");
+
+    [Fact(Explicit = true)]
+    public Task The_GPU_image_builds_without_a_driver_unless_it_lacks_a_library() => Run("tests/kubernetes/gpu-image");
+
+    private static async Task Run(string script)
     {
         // Unlike a kill from here, timeout also ends the script's children.
         using var test = new DivcoProcess(
             "kubernetes",
             "timeout",
-            ["--kill-after=1m", "60m", "tests/kubernetes/run"],
+            ["--kill-after=1m", "60m", script],
             new Dictionary<string, string>(),
             Source.PathOf("")
         );

@@ -43,9 +43,10 @@ public sealed class ImageTests
             $@"^ARG SDK=mcr\.microsoft\.com/dotnet/sdk:{Environment.Version.Major}\.0\.[0-9]{{3}}-noble$",
             _lines.Single(line => line.StartsWith("ARG SDK=", StringComparison.Ordinal))
         );
+        var stages = _lines.Select(line => line.Split(' ')).Where(words => words[0] == "FROM").ToList();
         Assert.Equal(
-            ["${SDK}", "${RUNTIME}"],
-            _lines.Where(line => line.StartsWith("FROM ", StringComparison.Ordinal)).Select(line => line.Split(' ')[1])
+            ["${SDK}", "${RUNTIME}", "${MICROMAMBA}", "${TORCH_BACKEND}"],
+            stages.Select(words => words[1]).Except(stages.Select(words => words.ElementAtOrDefault(3)))
         );
         Assert.Contains(_lines, line =>
             line.Contains("deploy/release/pack --folder /layers/app --torch ${TORCH_BACKEND}", StringComparison.Ordinal)
