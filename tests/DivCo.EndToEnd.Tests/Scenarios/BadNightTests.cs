@@ -64,6 +64,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0,1,2,3", "-o", "json");
         Assert.Mentions(result.Errors, "cuda:0", "set aside", "other programs", "cuda:1", "set aside");
 
+        scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
         var server = await scenario.Server("north", options: ["--devices", "gpu"]);
         Assert.Mentions((await scenario.Run("devices")).Output, "set aside", "set aside", "free", "free");
         await AssertPageAndMetricsShowTwoSetAside(scenario, server);
