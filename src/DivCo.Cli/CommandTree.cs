@@ -360,6 +360,7 @@ internal static class CommandTree
                 Computes.Never,
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
+            MachineReport.CreateTestCommand(invoke),
             NetworkCheck.CreateChildCommand(invoke),
         };
 
