@@ -4,7 +4,6 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Cluster.Commands;
 
 namespace DivCo.Cli;
 

@@ -95,7 +95,7 @@ internal sealed class CanonicalFile
     public IEnumerable<ReadOnlyMemory<byte>> Encode()
     {
         yield return _header;
-        var buffer = new byte[Pieces.Length * sizeof(float)];
+        var buffer = new byte[FindLongestPiece() * sizeof(float)];
         foreach (var (entry, tensors, offset) in _places.Values)
         {
             foreach (var (start, length) in Pieces.Of(entry.Length))
@@ -114,7 +114,7 @@ internal sealed class CanonicalFile
     {
         // An average follows its tensor in the file, so it overwrites the tensor.
         var stored = Safetensors.ReadHeader(source, bytes);
-        var buffer = new float[Pieces.Length];
+        var buffer = new float[FindLongestPiece()];
         foreach (var (entry, tensors, offset) in Match(averaged ? [.. stored.Select(WithoutAverageSuffix)] : stored))
         {
             foreach (var (start, length) in Pieces.Of(entry.Length))
@@ -135,6 +135,9 @@ internal sealed class CanonicalFile
             place.Tensors.Write(place.Offset, record.Values.Span);
         }
     }
+
+    private int FindLongestPiece() =>
+        _places.Values.Select(place => Math.Min(place.Entry.Length, Pieces.Length)).DefaultIfEmpty().Max();
 
     private Entry WithoutAverageSuffix(Entry entry) =>
         !_places.ContainsKey(entry.Name)

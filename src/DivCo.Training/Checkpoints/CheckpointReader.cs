@@ -133,7 +133,7 @@ internal static class CheckpointReader
                 FileMode.Open,
                 FileAccess.Read,
                 FileShare.ReadWrite | FileShare.Delete,
-                bufferSize: 1 << 20
+                DurableFiles.BufferBytes
             );
             using var hashing = new HashingStream(file);
             T value = read(hashing, file.Length);

@@ -5,7 +5,9 @@ namespace DivCo.Training.Checkpoints;
 /// <summary>File operations that flush their results to disk before they return, so the results survive a power failure.</summary>
 public static partial class DurableFiles
 {
-    private const int BufferBytes = 1 << 20;
+    /// <summary>From 85,000 bytes on, each buffer would bring a full garbage collection nearer. Large reads and writes bypass the buffer anyway.</summary>
+    internal const int BufferBytes = 1 << 16;
+
     private const int WritebackBytes = 8 << 20;
     private const uint StartWriteback = 2; // SYNC_FILE_RANGE_WRITE
 

@@ -4,7 +4,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Options;
-using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
