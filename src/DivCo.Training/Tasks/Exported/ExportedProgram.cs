@@ -217,14 +217,20 @@ internal sealed partial record SizeExpression(string ExprStr)
 
 internal sealed record InnerGraph(string Name, Graph Graph);
 
-/// <param name="Dtype">The element type: libtorch's number plus 1.</param>
+/// <param name="Dtype">The element type; see <see cref="ToLibTorch"/>.</param>
 internal sealed record TensorMeta(
     int Dtype,
     bool RequiresGrad,
     IReadOnlyList<SymbolicInt> Sizes,
     IReadOnlyList<SymbolicInt> Strides,
     SymbolicInt StorageOffset
-);
+)
+{
+    private const int ExportedBfloat16 = 13;
+
+    /// <summary>Returns libtorch's number of an element type. Files have that number plus 1, except that torch.export skips the quantized types.</summary>
+    public static int ToLibTorch(int dtype) => dtype == ExportedBfloat16 ? (int)TorchSharp.torch.ScalarType.BFloat16 : dtype - 1;
+}
 
 /// <summary>The tensors of an archive, by name.</summary>
 internal sealed record TensorIndex(IReadOnlyDictionary<string, StoredTensor> Config);

@@ -63,10 +63,10 @@ internal static class Operators
         ["randn"] = new(IsNormal: true, "{x}"),
         ["normal"] = new(IsNormal: true, "{x} * {std=1.0} + {mean=0.0}"),
         ["log_normal"] = new(IsNormal: true, "torch.exp({x} * {std=2.0} + {mean=1.0})"),
-        ["rand"] = new(IsNormal: false, "{x}"),
+        ["rand"] = new(IsNormal: false, "{x}") { IsBelowOne = true },
         ["uniform"] = new(IsNormal: false, "{x} * ({to=1.0} - {from=0.0}) + {from=0.0}"),
-        ["randint"] = new(IsNormal: false, "torch.floor({x} * ({high} - {low=0})) + {low=0}"),
-        ["random"] = new(IsNormal: false, "torch.floor({x} * ({to} - {from=0})) + {from=0}"),
+        ["randint"] = new(IsNormal: false, "torch.floor({x} * ({high} - {low=0})) + {low=0}") { IsInteger = true },
+        ["random"] = new(IsNormal: false, "torch.floor({x} * ({to} - {from=0})) + {from=0}") { IsInteger = true },
         ["randperm"] = new(IsNormal: false, "torch.argsort({x}, stable=True)"),
         ["exponential"] = new(IsNormal: false, "-torch.log({x}) / {lambd=1.0}"),
         ["bernoulli"] = new(IsNormal: false, "torch.lt({x}, {p=self})"),
@@ -157,4 +157,12 @@ internal static class Operators
 /// <summary>The way to compute an operator's noise from the trial's random numbers.</summary>
 /// <param name="IsNormal">True if the formula needs standard normal numbers, false for uniform ones in (0, 1).</param>
 /// <param name="Text">TorchScript in which <c>{x}</c> stands for these numbers, and <c>{name=default}</c> for an argument of the call.</param>
-internal sealed record NoiseFormula(bool IsNormal, string Text);
+internal sealed record NoiseFormula(bool IsNormal, string Text)
+{
+    /// <summary>Number of different uniform numbers.</summary>
+    public const int MaxChoices = 1 << 23;
+
+    public bool IsInteger { get; init; }
+
+    public bool IsBelowOne { get; init; }
+}

@@ -98,7 +98,7 @@ internal sealed partial class ScriptBody
             { AsBool: { } truth } => BooleanText(truth),
             { AsBools: { } booleans } => List(booleans, BooleanText),
             { AsString: { } text } when Plain().IsMatch(text) => $"\"{text}\"",
-            { AsScalarType: { } type and > 0 } => IntegerText(type - 1),
+            { AsScalarType: { } type and > 0 } => IntegerText(TensorMeta.ToLibTorch(type)),
             { AsMemoryFormat: { } format and > 0 and <= LargestMemoryFormat } => IntegerText(_memoryFormats[format]),
             { AsLayout: 7 } => "0",
             { AsDevice: not null } => "v0.device", // Use the device of the parameters, not the device on which the network was exported.

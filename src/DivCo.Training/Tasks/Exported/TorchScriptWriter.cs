@@ -252,11 +252,19 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
         select (long)axis.Index;
 
     /// <summary>Returns libtorch's number for the type that a tensor had in the export. Null if the value isn't a tensor.</summary>
-    private int? TypeOf(Argument value) => _graph.TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "")?.Dtype - 1;
+    private int? TypeOf(Argument value) => _graph.TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "") is { } meta ? TensorMeta.ToLibTorch(meta.Dtype) : null;
 
     /// <summary>Writes an operator that draws noise. As in PyTorch, the noise passes no gradient to the operator's arguments.</summary>
     private void AddNoise(Node node, NoiseFormula noise)
     {
+        var choices = (double?)(FindInteger("high") ?? FindInteger("to")) - (FindInteger("low") ?? FindInteger("from") ?? 0);
+        if (noise.IsInteger && choices > NoiseFormula.MaxChoices)
+        {
+            throw new ExportedNetworkException(
+                $"{Describe(node)} draws one of {choices} integers, but at most {NoiseFormula.MaxChoices} are possible; combine several smaller draws"
+            );
+        }
+
         var (draw, self) = (NewDraw(), Find("self"));
         var formula = Placeholder()
             .Replace(noise.Text, match =>
@@ -270,7 +278,12 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
         var type = Find("dtype") is null && self is not null ? $"{self}.dtype" : $"{TypeOf(node.Outputs[0])}";
         var written = node.Operator.EndsWith('_') ? self : Find("out");
         var target = written is null ? "torch.clone(" : $"torch.copy_({written}, ";
-        _body.Assign(node, $"{target}torch.detach({formula}).to({type}))");
+        var drawn = $"torch.detach({formula}).to({type})";
+
+        // Types of 16 bits round some numbers up to 1. PyTorch makes those 0 too.
+        _body.Assign(node, noise.IsBelowOne ? $"{target}torch.frac({drawn}))" : $"{target}{drawn})");
+
+        long? FindInteger(string name) => node.Inputs.FirstOrDefault(input => input.Name == name)?.Arg.AsInt;
 
         string? Find(string name) =>
             node.Inputs.FirstOrDefault(input => input.Name == name) is { Arg.AsNone: null } input

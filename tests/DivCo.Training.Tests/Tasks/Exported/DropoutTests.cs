@@ -130,6 +130,36 @@ public sealed class DropoutTests
             );
     }
 
+    [Fact]
+    public void Uniform_noise_in_bfloat16_stays_below_one()
+    {
+        using var scope = NewDisposeScope();
+        var graph = GraphOfNoise("rand_like", new() { AsScalarType = 13 }, "dtype");
+        var uniforms = tensor((float[])[0.25f, 0.9999f]).view(1, 2);
+        var drawn = ((Tensor[])jit.compile(TorchScriptWriter.Write(graph)).invoke("train", uniforms, uniforms))[0];
+        Assert.Equal([0.25f, 0], ComputeDevice.Read<float>(drawn.to(float32)));
+    }
+
+    [Fact]
+    public void More_integers_than_there_are_uniform_numbers_are_refused()
+    {
+        var graph = GraphOfNoise("randint_like", new() { AsInt = 1L << 40 }, "high");
+        var refusal = Assert.Throws<ExportedNetworkException>(() => TorchScriptWriter.Write(graph));
+        Assert.Mentions(refusal.Message, "1099511627776", "8388608");
+    }
+
+    /// <summary>Returns a graph that draws noise in bfloat16, with one argument besides the tensor.</summary>
+    private static Graph GraphOfNoise(string layer, Argument argument, string name)
+    {
+        var graph = GraphOf(layer, share: 0, """{"as_int": 2}""");
+        var inputs = graph.Nodes[0].Inputs;
+        return graph with
+        {
+            Nodes = [graph.Nodes[0] with { Inputs = [inputs[0] with { Name = "self" }, inputs[1] with { Name = name, Arg = argument }] }],
+            TensorValues = graph.TensorValues.ToDictionary(one => one.Key, one => one.Value with { Dtype = 13 }),
+        };
+    }
+
     private static Graph GraphOf(string layer, double share, string sizes)
     {
         var meta =
