@@ -106,7 +106,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         if (devices is [{ Gpus.Count: > 0 } only] && arguments.GetValue(Arguments.Devices) is null)
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
-            options = [options.Single() with { ChooseDevices = () => LocalMachine.ChooseAgain(only, folder.Layout) }];
+            options = [options.Single() with { ChooseDevices = () => ChooseGpus(only, folder.Layout) }];
         }
 
         if (
@@ -244,6 +244,17 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),
             processes
         );
+    }
+
+    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsLayout results)
+    {
+        var chosen = LocalMachine.ChooseAgain(before, results);
+        foreach (var line in LocalMachine.DescribeAvoided(chosen, results))
+        {
+            terminal.WriteInfo(line);
+        }
+
+        return chosen;
     }
 
     /// <exception cref="CommandException">There are too few devices, or another run has the results folder.</exception>

@@ -59,25 +59,37 @@ internal static class LocalMachine
 
     /// <summary>
     /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers those without recent faults, and
-    /// then free ones. All are of the same kind as those that the server has had, so its trials can continue.
+    /// then free ones. All are of the same kind as those that the server has had, so its trials can continue. If too few are usable, the server gets
+    /// all of that kind, and takes those that become usable first.
     /// </summary>
     public static DeviceChoice ChooseAgain(DeviceChoice before, ResultsLayout results)
     {
         var gpus = GpuDriver.Start([]).Gpus;
         var kinds = before.Gpus.Select(number => gpus.Single(gpu => gpu.Number == number).Hardware);
-        return DeviceChoice.Cuda(kinds.CountBy(kind => kind).SelectMany(kind => Rank(kind.Key).Take(kind.Value).Gpus));
+        return DeviceChoice.Cuda(kinds.CountBy(kind => kind).SelectMany(kind => Choose(kind.Key, kind.Value)));
 
-        DeviceChoice Rank(string kind) =>
-            DeviceChoice.Cuda(
-                from gpu in gpus
-                where gpu.Hardware == kind
+        IEnumerable<int> Choose(string kind, int count)
+        {
+            var alike = gpus.Where(gpu => gpu.Hardware == kind).ToList();
+            List<int> usable =
+            [
+                .. from gpu in alike
                 let history = GpuHistory.Read(results, gpu.Id)
-                orderby history.HasFailedTest, history.CountFaults(
-                    TimeProvider.System.GetUtcNow()
-                ), gpu.ReadTakenBytes()
-                select gpu.Number
-            );
+                let taken = gpu.ReadTakenBytes()
+                where !history.HasFailedTest && GpuHistory.ExplainFull(taken, gpu.MemoryBytes) is null
+                orderby history.CountFaults(TimeProvider.System.GetUtcNow()), taken
+                select gpu.Number,
+            ];
+            return usable.Count >= count ? usable.Take(count) : alike.Select(gpu => gpu.Number);
+        }
     }
+
+    /// <summary>Returns a line for each GPU outside of a choice that servers have set aside.</summary>
+    public static IEnumerable<string> DescribeAvoided(DeviceChoice chosen, ResultsLayout results) =>
+        from gpu in GpuDriver.Start([]).Gpus
+        let reason = GpuHistory.Read(results, gpu.Id).SetAside
+        where reason is not null && !chosen.Gpus.Contains(gpu.Number)
+        select $"not using cuda:{gpu.Number}: {reason}";
 
     public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel) =>
         (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel)).Gpus.Count > 0;

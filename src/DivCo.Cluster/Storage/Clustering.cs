@@ -46,6 +46,8 @@ internal static class Clustering
             collection.CollectionAge = TimeSpan.FromMinutes(10);
             collection.ActivationTimeout = TimeSpan.FromMinutes(30); // a sweep with an old record first reads its results folder
         });
+        // The default of a million entries takes 19 MB from the start, and remembers the grains of all ended trials.
+        silo.Configure<GrainDirectoryOptions>(directory => directory.CacheSize = 1 << 14);
         ControlPlacement.AddTo(silo, options.IsControl);
         silo.AddActivityPropagation();
         silo.Services.AddLogging(QuietOrleans);

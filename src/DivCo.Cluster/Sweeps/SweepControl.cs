@@ -186,7 +186,7 @@ internal static class SweepControl
                 TrialHalt.Pause => trial with { Phase = TrialPhase.Paused },
                 TrialHalt.Time when !TimeLimits.IsOver(state, trial) => Queue(
                     trial,
-                    "resumed, because its time limit was raised"
+                    "resumed, because its limit was raised"
                 ),
                 _ => trial,
             };

@@ -197,7 +197,7 @@ internal static class SweepPlan
             );
         }
 
-        state = EarlyStopping.ApplyRule(TimeLimits.Apply(state));
+        state = EarlyStopping.ApplyRule(SearchEnd.Apply(TimeLimits.Apply(state)));
         if (Population.Compare(state) is { } change)
         {
             state = state.With(change.Members);

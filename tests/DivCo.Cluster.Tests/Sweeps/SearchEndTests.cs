@@ -34,6 +34,21 @@ public sealed class SearchEndTests
     }
 
     [Fact]
+    public void Trials_that_still_wait_for_a_device_do_not_start_after_the_target()
+    {
+        _spec.Limits.Target = 3;
+        _spec.Limits.MaxConcurrent = 3;
+        var state = SweepPlan.Next(SweepPlan.Create(_spec, DateTimeOffset.UnixEpoch));
+        var reports = new Dictionary<int, TrialReport>
+        {
+            [0] = Specs.Report(TrialPhase.Succeeded, 1, Specs.Checkpoint(100, 2)),
+            [1] = Specs.Report(TrialPhase.Running, 1),
+        };
+        state = SweepPlan.Next(SweepPlan.ApplyReports(state, reports));
+        Assert.Equal([false, false, true], state.Trials.Select(trial => trial.Stop));
+    }
+
+    [Fact]
     public void The_best_settings_are_still_confirmed()
     {
         _spec.Limits.Target = 3;

@@ -59,7 +59,8 @@ public sealed class TrialTimesTests
         Pass(8 * 3600, Leased(2, QuorumPhase.Running), step: 70, reportedAt: reportedAt);
 
         var lease = Seconds(DevicePoolGrain.RenewalTimeout);
-        Assert.Equal(100 + 1800 + lease, Seconds(_times.Training));
+        Assert.Equal(100 + 1800, Seconds(_times.Training));
+        Assert.Equal(lease, Seconds(_times.Blocked));
         Assert.Equal(2 * (100 + 1800 + lease), Seconds(_times.DeviceTime));
         Assert.Equal((8 * 3600) - 1800 - lease, Seconds(_times.Queued));
     }

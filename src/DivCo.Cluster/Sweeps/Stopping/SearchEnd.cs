@@ -3,9 +3,21 @@ using DivCo.Protocol;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>The pure function that ends a search at <c>limits.target</c> or <c>limits.patience</c>. Trials that exist already train to their end.</summary>
+/// <summary>Pure functions that end a search at <c>limits.target</c> or <c>limits.patience</c>. Trials that have started train to their end.</summary>
 internal static class SearchEnd
 {
+    /// <summary>Stops the drawn trials that haven't started when the search ends. If a user changes the limit, they are queued again.</summary>
+    public static CoordinatorState Apply(CoordinatorState state) =>
+        Explain(state) is { } reason
+            ? TimeLimits.Halt(
+                state,
+                trial =>
+                    trial
+                        is { Phase: TrialPhase.Queued, StartedAt: null, Step: 0, Repeats: null, IsAddedByUser: false },
+                reason
+            )
+            : state;
+
     /// <summary>Returns why the search draws no more trials. Null if it goes on. Of several metrics, the first one counts.</summary>
     public static string? Explain(CoordinatorState state)
     {

@@ -51,7 +51,8 @@ internal static class TimeLimits
             : state;
     }
 
-    private static CoordinatorState Halt(CoordinatorState state, Func<TrialRecord, bool> isOver, string reason) =>
+    /// <summary>Cuts live trials short.</summary>
+    public static CoordinatorState Halt(CoordinatorState state, Func<TrialRecord, bool> isOver, string reason) =>
         state.With(
             from trial in state.Live()
             where !trial.Stop && isOver(trial)

@@ -26,7 +26,7 @@ public sealed record TrialTimes
     /// <summary>Time spent on repeating steps that were lost with a worker.</summary>
     public TimeSpan Repeating { get; init; }
 
-    /// <summary>Time in which the trial had devices, but a hang, or a problem with the disk or Redis, kept it from training.</summary>
+    /// <summary>Time in which the trial had devices, but a hang, an outage, or a problem with the disk or Redis, kept it from training.</summary>
     public TimeSpan Blocked { get; init; }
 
     /// <summary>True if the trial was stalled when its time was last counted.</summary>
@@ -75,12 +75,23 @@ public sealed record TrialTimes
 
         // The pool ends a lease that isn't renewed. So if all servers were down, count device time only until the lease expired.
         var lastActivity = reportedAt > Until ? reportedAt.Value : Until;
-        var end = Min(now, lastActivity + DevicePoolGrain.RenewalTimeout);
-        var leased = end - Until;
+        var expiry = DevicePoolGrain.RenewalTimeout;
+        if (now > lastActivity + expiry)
+        {
+            var active = Count(state, obstacle, step, reportedAt, lastActivity);
+            return active with
+            {
+                Until = now,
+                Blocked = active.Blocked + expiry,
+                Queued = active.Queued + (now - lastActivity - expiry),
+                DeviceTime = active.DeviceTime + (expiry * lease.Devices.Count),
+            };
+        }
+
+        var leased = now - Until;
         var next = this with
         {
             Until = now,
-            Queued = Queued + (now - end),
             DeviceTime = DeviceTime + (leased * lease.Devices.Count),
             IsStalled = obstacle?.StalledFor is not null,
         };
@@ -120,6 +131,4 @@ public sealed record TrialTimes
         var next = this with { Blocked = Blocked + moved + noticed };
         return isRepeating ? next with { Repeating = counted - moved } : next with { Training = counted - moved };
     }
-
-    private static DateTimeOffset Min(DateTimeOffset one, DateTimeOffset other) => one < other ? one : other;
 }

@@ -229,7 +229,8 @@ internal sealed record TensorMeta(
     private const int ExportedBfloat16 = 13;
 
     /// <summary>Returns libtorch's number of an element type. Files have that number plus 1, except that torch.export skips the quantized types.</summary>
-    public static int ToLibTorch(int dtype) => dtype == ExportedBfloat16 ? (int)TorchSharp.torch.ScalarType.BFloat16 : dtype - 1;
+    public static int ToLibTorch(int dtype) =>
+        dtype == ExportedBfloat16 ? (int)TorchSharp.torch.ScalarType.BFloat16 : dtype - 1;
 }
 
 /// <summary>The tensors of an archive, by name.</summary>

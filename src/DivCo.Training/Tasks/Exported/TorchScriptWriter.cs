@@ -252,12 +252,16 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
         select (long)axis.Index;
 
     /// <summary>Returns libtorch's number for the type that a tensor had in the export. Null if the value isn't a tensor.</summary>
-    private int? TypeOf(Argument value) => _graph.TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "") is { } meta ? TensorMeta.ToLibTorch(meta.Dtype) : null;
+    private int? TypeOf(Argument value) =>
+        _graph.TensorValues.GetValueOrDefault(value.AsTensor?.Name ?? "") is { } meta
+            ? TensorMeta.ToLibTorch(meta.Dtype)
+            : null;
 
     /// <summary>Writes an operator that draws noise. As in PyTorch, the noise passes no gradient to the operator's arguments.</summary>
     private void AddNoise(Node node, NoiseFormula noise)
     {
-        var choices = (double?)(FindInteger("high") ?? FindInteger("to")) - (FindInteger("low") ?? FindInteger("from") ?? 0);
+        var choices =
+            (double?)(FindInteger("high") ?? FindInteger("to")) - (FindInteger("low") ?? FindInteger("from") ?? 0);
         if (noise.IsInteger && choices > NoiseFormula.MaxChoices)
         {
             throw new ExportedNetworkException(

@@ -155,7 +155,13 @@ public sealed class DropoutTests
         var inputs = graph.Nodes[0].Inputs;
         return graph with
         {
-            Nodes = [graph.Nodes[0] with { Inputs = [inputs[0] with { Name = "self" }, inputs[1] with { Name = name, Arg = argument }] }],
+            Nodes =
+            [
+                graph.Nodes[0] with
+                {
+                    Inputs = [inputs[0] with { Name = "self" }, inputs[1] with { Name = name, Arg = argument }],
+                },
+            ],
             TensorValues = graph.TensorValues.ToDictionary(one => one.Key, one => one.Value with { Dtype = 13 }),
         };
     }
