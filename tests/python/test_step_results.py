@@ -269,6 +269,7 @@ class Searches(InFolder):
             steps=3000,
             checkpoint={"every": 10},
             early_terminate=rule,
+            limits={"max_concurrent": 1},  # otherwise the worst trial may get the device first
             **search,
         )
         self.assertLess(sweep[4].step, 3000)
