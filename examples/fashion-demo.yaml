@@ -7,7 +7,7 @@ metadata: {name: fashion-demo}
 spec:
   seed: 42
   method: random
-  metric: {name: energy_distance}   # distance from real images: lower is better
+  metric: {name: image_distance}   # realism and fit to the condition: lower is better
   parameters:
     lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
     tau: {distribution: uniform, min: 0.2, max: 1}

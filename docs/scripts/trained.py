@@ -15,7 +15,7 @@ STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228
 
 def add_options(arguments):
     arguments.add_argument("--devices", default="all", help="like --devices of divco run")
-    arguments.add_argument("--features", help="a .pt2 file with the features for evaluations, such as that of `python -m divco.features --classifier` (default: the fixed filters)")
+    arguments.add_argument("--features", help="a .pt2 file with the features for evaluations, such as that of `python -m divco.features --classifier` (default: the built-in ones)")
     arguments.add_argument("--divco", default=str(PROGRAMS / "divco"), help="the divco program (default: the one that `dotnet build` puts in artifacts/divco)")
 
 
@@ -56,7 +56,7 @@ def real_images(options, sweep, samples):
     file = options.results / f"{sweep}-real-{samples}.json"
     if not file.exists():
         checkpoint = max((options.results / sweep / "trials/0/checkpoints").iterdir())
-        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--features", options.features or "filters", "--output", "json"], stdout=subprocess.PIPE, check=True)
+        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--features", options.features or "auto", "--output", "json"], stdout=subprocess.PIPE, check=True)
         file.write_bytes(answer.stdout)
     return json.loads(file.read_text())["figures"]
 

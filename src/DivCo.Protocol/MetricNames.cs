@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
-    public const int Version = 4;
+    public const int Version = 5;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";
@@ -36,11 +36,20 @@ public static class MetricNames
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
 
-    /// <summary>Energy distance between generated and training images, by their layout and their texture. Computed at checkpoints.</summary>
-    public const string EnergyDistance = "energy_distance";
+    /// <summary>The default metric: <see cref="RealismGap"/> plus <see cref="FitGap"/>. Computed at checkpoints.</summary>
+    public const string ImageDistance = "image_distance";
 
-    /// <summary>Standard error of the energy distance: how much it would change with other latents.</summary>
-    public const string EnergyError = EnergyDistance + ErrorSuffix;
+    /// <summary>Standard error of the image distance: how much it would change with other latents.</summary>
+    public const string ImageDistanceError = ImageDistance + ErrorSuffix;
+
+    /// <summary>Frechet distance between the features of a few generated and real images, divided by the variance of the real ones.</summary>
+    public const string RealismGap = "realism_gap";
+
+    /// <summary>Mismatch between images and their conditions: 0 at best, and about 1 if the generator ignores them.</summary>
+    public const string FitGap = "fit_gap";
+
+    /// <summary>Share of generated images that copy a training image. Only for small data sets.</summary>
+    public const string CopiedShare = "copied_share";
 
     /// <summary>
     /// RMS pixel distance between two generated images of one class, averaged over the pairs of each class and over the
@@ -130,18 +139,17 @@ public static class MetricNames
     /// <summary>Returns our name for a metric that has another name in other tools, such as FID. Null if the name is unknown.</summary>
     public static string? FindByOtherName(string name) => _elsewhere.GetValueOrDefault(name.ToLowerInvariant());
 
-    /// <summary>Returns the heading of a metric's column. Energy distance has an arrow, because lower is better.</summary>
-    public static string Heading(string metric) => metric == EnergyDistance ? "Energy distance \u2193" : metric;
+    /// <summary>Returns the heading of a metric's column. Image distance has an arrow, because lower is better.</summary>
+    public static string Heading(string metric) => metric == ImageDistance ? "Image distance \u2193" : metric;
 
-    /// <summary>
-    /// Returns a text with the energy distance of real images, for comparison. Null for other metrics. Also null for task
-    /// paired, where the best possible value is unknown.
-    /// </summary>
-    public static string? RealImages(string metric, string task) =>
-        metric == EnergyDistance && task != "paired" ? "real images 0.00" : null;
+    /// <summary>Returns a warning if at least a quarter of a checkpoint's images copy training images. Otherwise null.</summary>
+    public static string? WarnOfCopies(IReadOnlyDictionary<string, double> metrics) =>
+        metrics.GetValueOrDefault(CopiedShare) >= 0.25
+            ? $"copies its training images (see {CopiedShare}); use an earlier checkpoint, or train on more images"
+            : null;
 
-    /// <summary>Formats an energy distance with two decimals, because the third one is noise.</summary>
-    public static string FormatEnergyDistance(double value)
+    /// <summary>Formats an image distance with two decimals, because the third one is noise.</summary>
+    public static string FormatImageDistance(double value)
     {
         var rounded = Math.Round(value, 2, MidpointRounding.AwayFromZero);
         return (rounded + 0.0).ToString("0.00"); // adding 0 turns -0 into 0
@@ -151,5 +159,5 @@ public static class MetricNames
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);
 
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
-    public static bool IsError(string metric) => metric is EnergyError or FrechetError or KernelError;
+    public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
 }

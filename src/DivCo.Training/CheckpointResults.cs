@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
@@ -128,20 +129,21 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
-        var (png, metrics) = ComputeSamples(checkpoint);
+        var test = run.GetHeldOut(_leaving.Token);
+        var (png, metrics) = ComputeSamples(checkpoint, test);
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
-            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, run.HeldOut?.PixelsSha256);
+            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, test?.PixelsSha256);
         });
     }
 
     /// <summary>Computes the picture and the sample metrics. The checkpoint's weights take up the device's memory only during this call.</summary>
-    private (byte[] Png, Dictionary<string, double> Metrics) ComputeSamples(WrittenCheckpoint checkpoint)
+    private (byte[] Png, Dictionary<string, double> Metrics) ComputeSamples(WrittenCheckpoint checkpoint, Dataset? test)
     {
         if (run.Replica.State.Task is not StepTask task)
         {
-            _ganSamples ??= new GanSamples(run, (GanTask)run.Replica.State.Task, _leaving.Token);
+            _ganSamples ??= new GanSamples(run, (GanTask)run.Replica.State.Task, test, _leaving.Token);
             return _ganSamples.Compute(checkpoint);
         }
 
@@ -152,7 +154,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             checkpoint.Manifest,
             task.Device
         );
-        var heldOut = new StepRows(run.HeldOut ?? task.Dataset);
+        var heldOut = new StepRows(test ?? task.Dataset);
         var metrics = StepEvaluation.Compute(
             step,
             new StepRows(task.Dataset),

@@ -1,4 +1,3 @@
-using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
@@ -10,33 +9,26 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The picture and the sample metrics of the checkpoints of DivCo's own step.</summary>
-internal sealed class GanSamples(TrainingRun run, GanTask task, CancellationToken abort) : IDisposable
+internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : IDisposable
 {
-    private readonly EnergyDistance _energy = new(run.Replica.Dataset, task.PictureConditions, abort);
+    private readonly GanJudge _judge = new(run.Replica.Dataset, heldOut, abort);
 
     public (byte[] Png, Dictionary<string, double> Metrics) Compute(WrittenCheckpoint checkpoint)
     {
-        List<float> features = [];
-        var (images, own) = Generate(checkpoint, row => features.AddRange(_energy.Describe(row)));
-        var energy = _energy.Compute([.. features]);
+        var (images, measured) = Generate(checkpoint);
         var rows = task.PictureConditions.Count;
-        var metrics = new Dictionary<string, double>(own)
+        var metrics = new Dictionary<string, double>(measured)
         {
-            [StepMetrics.EnergyDistance] = energy.Value,
-            [MetricNames.EnergyError] = energy.Error,
             [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
             [StepMetrics.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
         };
         return (SamplePicture.EncodePng(task, run.Replica.Dataset, images, GetRowNames()), metrics);
     }
 
-    public void Dispose() => _energy.Dispose();
+    public void Dispose() => _judge.Dispose();
 
-    /// <summary>Generates the sample images of a checkpoint, and computes the user's metrics. Its weights take up the device's memory only during this call.</summary>
-    private (float[] Images, Dictionary<string, double> Metrics) Generate(
-        WrittenCheckpoint checkpoint,
-        Action<float[]> inspect
-    )
+    /// <summary>Generates the sample images of a checkpoint, and computes the default metric and the user's. Its weights take up the device's memory only during this call.</summary>
+    private (float[] Images, Dictionary<string, double> Metrics) Generate(WrittenCheckpoint checkpoint)
     {
         List<FlatTensors> weights = [];
         try
@@ -44,9 +36,11 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, CancellationToke
             weights.AddRange(task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
             CheckpointResults.Load(checkpoint, weights);
             var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as ConditionedImages;
+            var judged = _judge.Judge(task, weights, seed: 0).Metrics;
+            var own = OwnMetrics.Compute(run.Replica.Config, task, weights, images, abort);
             return (
-                FixedSamples.Generate(task, weights, run.Replica.Config.Seed, abort, inspect),
-                OwnMetrics.Compute(run.Replica.Config, task, weights, images, abort)
+                FixedSamples.Generate(task, weights, run.Replica.Config.Seed, abort),
+                own.Concat(judged).ToDictionary()
             );
         }
         finally

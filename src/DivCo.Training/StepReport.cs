@@ -86,9 +86,6 @@ internal sealed class StepMetrics(
     Func<long>? clock = null
 )
 {
-    /// <summary>Distance between a checkpoint's sample images and training images.</summary>
-    public const string EnergyDistance = "energy_distance";
-
     /// <summary>Diversity of a checkpoint's sample images.</summary>
     public const string Diversity = "diversity";
 

@@ -58,8 +58,11 @@ public sealed record TrainingRun
     /// </summary>
     public TrialEvaluation? Evaluation { get; init; }
 
-    /// <summary>The test split, from which a user's step gets its pictures and metrics. Null to use the training rows.</summary>
-    public Dataset? HeldOut { get; init; }
+    /// <summary>
+    /// Returns the test split, for the metrics of checkpoints and the pictures of a user's step, or null to use the training data. Called on rank 0,
+    /// on a background thread, for each checkpoint. It must always return the same.
+    /// </summary>
+    public Func<CancellationToken, Dataset?> GetHeldOut { get; init; } = _ => null;
 
     /// <summary>
     /// The reason why checkpoints get no metrics although the trial asks for them. Null if they get metrics, or if the trial doesn't ask for any.

@@ -100,12 +100,12 @@ internal static class FakeSweep
     }
 
     /// <summary>Changes a sweep to the default metric, and keeps the order of its trials.</summary>
-    public static Sweep ByEnergyDistance(Sweep sweep)
+    public static Sweep ByImageDistance(Sweep sweep)
     {
-        sweep.Spec.Metric = new() { Name = MetricNames.EnergyDistance, Goal = "minimize" };
+        sweep.Spec.Metric = new() { Name = MetricNames.ImageDistance, Goal = "minimize" };
         foreach (var trial in sweep.Status.Trials.Where(trial => trial.HasValue))
         {
-            trial.Metrics[MetricNames.EnergyDistance] = trial.Value = 0.72 - trial.Value;
+            trial.Metrics[MetricNames.ImageDistance] = trial.Value = 0.72 - trial.Value;
         }
 
         return sweep;
@@ -223,7 +223,7 @@ internal static class FakeSweep
     }
 
     private static string MetricOf(Trial trial) =>
-        trial.Metrics.ContainsKey(MetricNames.EnergyDistance) ? MetricNames.EnergyDistance : "diversity";
+        trial.Metrics.ContainsKey(MetricNames.ImageDistance) ? MetricNames.ImageDistance : "diversity";
 
     private static double At(Trial trial, int step)
     {

@@ -94,13 +94,13 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Theory]
-    [InlineData("sweeps/energy")]
-    [InlineData("sweeps/energy/0")]
-    [InlineData("compare?trials=energy/0,first/0")]
-    public async Task No_page_shows_an_energy_distance_of_minus_zero(string path)
+    [InlineData("sweeps/distance")]
+    [InlineData("sweeps/distance/0")]
+    [InlineData("compare?trials=distance/0,first/0")]
+    public async Task No_page_shows_an_image_distance_of_minus_zero(string path)
     {
-        var sweep = FakeSweep.Create("energy", 1, running: 0);
-        (sweep.Spec.Metric.Name, sweep.Spec.Metric.Goal) = ("energy_distance", "minimize");
+        var sweep = FakeSweep.Create("distance", 1, running: 0);
+        (sweep.Spec.Metric.Name, sweep.Spec.Metric.Goal) = ("image_distance", "minimize");
         sweep.Status.Trials[0].Value = -0.001;
         Cluster.Add(sweep);
         await using var page = await Open(path);
@@ -160,7 +160,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         var folder = Directory
             .CreateDirectory(Path.Combine(AppContext.BaseDirectory, "../../../../../../artifacts/board"))
             .FullName;
-        Cluster.Add(FakeSweep.ByEnergyDistance(FakeSweep.Create("contrastive-search", 10_000, running: 6)));
+        Cluster.Add(FakeSweep.ByImageDistance(FakeSweep.Create("contrastive-search", 10_000, running: 6)));
         Cluster.Add(FakeSweep.Create("objectives", 240, withWords: true));
         (string Name, string Path)[] pages =
         [

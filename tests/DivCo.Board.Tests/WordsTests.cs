@@ -12,8 +12,8 @@ public sealed class WordsTests
     [InlineData(0.004, "0.00")]
     [InlineData(-0.006, "\u22120.01")]
     [InlineData(1.236, "1.24")]
-    public void An_energy_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
-        Assert.Equal(expected, DisplayText.Metric(value, "energy_distance"));
+    public void An_image_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
+        Assert.Equal(expected, DisplayText.Metric(value, "image_distance"));
 
     /// <summary>The default data set depends on the task, so this spec doesn't name one.</summary>
     [Fact]

@@ -49,11 +49,11 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_table_of_energy_distances_has_no_negative_zero()
+    public async Task A_table_of_image_distances_has_no_negative_zero()
     {
         _cluster.Change(sweep =>
         {
-            (sweep.Status.Trials[0].Value, sweep.Status.Trials[0].Metrics["energy_distance"]) = (-0.001, -0.001);
+            (sweep.Status.Trials[0].Value, sweep.Status.Trials[0].Metrics["image_distance"]) = (-0.001, -0.001);
             return sweep;
         });
         var call = await CallAsync(["get", "demo"]);

@@ -186,7 +186,7 @@ public sealed class GenerateTests : IDisposable
     {
         foreach (var (step, value) in ((int, double)[])[(20, double.NaN), (40, 0.18), (60, 0.9), (90, 0.74)])
         {
-            var checkpoint = new UntrainedCheckpoint { Step = step, Metrics = { ["energy_distance"] = value } };
+            var checkpoint = new UntrainedCheckpoint { Step = step, Metrics = { ["image_distance"] = value } };
             checkpoint.Write(At("results/demo/trials/1/checkpoints"));
         }
 
@@ -195,7 +195,7 @@ public sealed class GenerateTests : IDisposable
             Id = "demo",
             Spec = new SweepSpec
             {
-                Metric = new Metric { Name = "energy_distance", Goal = "minimize" },
+                Metric = new Metric { Name = "image_distance", Goal = "minimize" },
             },
             Status = new SweepStatus
             {
@@ -224,8 +224,8 @@ public sealed class GenerateTests : IDisposable
         {
             var metrics = new Dictionary<string, double>
             {
-                ["energy_distance"] = value,
-                ["energy_distance_error"] = 0.01,
+                ["image_distance"] = value,
+                ["image_distance_error"] = 0.01,
             };
             new UntrainedCheckpoint { Step = step, Metrics = metrics }.Write(At("results/demo/trials/1/checkpoints"));
         }
@@ -235,7 +235,7 @@ public sealed class GenerateTests : IDisposable
             Id = "demo",
             Spec = new()
             {
-                Metric = new Metric { Name = "energy_distance", Goal = "minimize" },
+                Metric = new Metric { Name = "image_distance", Goal = "minimize" },
             },
             Status = new()
             {

@@ -38,7 +38,7 @@ public sealed class MalformedFileTests : IDisposable
           "results": "/r/s", "counts": {"total": 1, "stopped": 1}, "tied": [0], "front": [{"trial_id": "s/0", "values": {"loss_g": 1}}],
           "submitted_by": "alice", "team": "vision", "time_spent": {"queued": 1, "training": 2, "device_seconds": 2},
           "trials": [{"id": "s/0", "parameters": {"tau": 1}, "state": "STATE_STOPPED", "reason": "r", "step": 2, "steps": 4, "rank": 1, "value": 1,
-           "metrics": {"loss_g": 1, "energy_distance": 2}, "devices": ["d"], "sample": "/r/s/a.png", "collapse": {"step": 1, "reason": "r"},
+           "metrics": {"loss_g": 1, "image_distance": 2}, "devices": ["d"], "sample": "/r/s/a.png", "collapse": {"step": 1, "reason": "r"},
            "checkpoint": {"trial_id": "s/0", "name": "step-000002-e1", "step": 2, "written_at": "2026-01-02T03:04:05Z"},
            "started_at": "2026-01-02T03:04:05Z", "ended_at": "2026-01-02T03:04:06Z", "repeats": 0, "from": 0, "reused": {"trial_id": "t/0", "steps": 2},
            "events": [{"at": "2026-01-02T03:04:05Z", "step": 1, "kind": "k", "text": "t"}], "time_spent": {"queued": 1, "training": 2, "repeating": 1}}]}}

@@ -103,7 +103,7 @@ public sealed class AttributeTrainingTests : IDisposable
         folder.Run(_config, workers: 1);
         var checkpoint = folder.Written[^1];
         Assert.Equal(_images.Vectors, checkpoint.Manifest.LabelVectors);
-        Assert.InRange(checkpoint.Metrics["energy_distance"], 0.1, 10);
+        Assert.InRange(checkpoint.Metrics["image_distance"], 0.1, 10);
 
         var test = LabelTableTests.OpenAttributes(_tree, Split.Test);
         var snapshot = folder.Checkpoints.Load(checkpoint.Path, TrainingFolder.TrialHash);

@@ -214,7 +214,7 @@ public sealed class ImageShapeTests
         using var folder = new TrainingFolder { Data = data };
         folder.Run(config, workers);
         var metrics = Assert.Single(folder.Written).Metrics;
-        Assert.Contains(MetricNames.EnergyDistance, metrics.Keys);
+        Assert.Contains(MetricNames.ImageDistance, metrics.Keys);
         Assert.All(metrics, metric => Assert.True(double.IsFinite(metric.Value), metric.Key));
         return (folder.StateHash, SKBitmap.DecodeBounds(Assert.Single(Directory.GetFiles(folder.Samples))).Size);
     }

@@ -99,6 +99,14 @@ class Losses(Seeded):
         perceptual = losses.Perceptual(nn.Identity(), [0.25, 1])
         assert_close(perceptual([x, 2 * x], [-x, x]), torch.full([2], 1.5))
 
+    def test_the_default_perceptual_network_computes_what_onnx_runtime_computes_with_the_original_file(self):
+        perceptual = losses.Perceptual()
+        image = (torch.arange(3 * 224 * 224) % 251 / 125 - 1).view(1, 3, 224, 224)
+        found = torch.stack([maps[0, :, 2, 3].mean() for maps in perceptual.network(image)])
+        assert_close(found, torch.tensor([2.91595, 0.97038, 0.55818]), atol=2e-5, rtol=0)
+        grey = torch.rand(2, 1, 32, 32)
+        assert_close(perceptual(grey, grey.expand(-1, 3, -1, -1)), torch.zeros(2))
+
 
 class RecipeParts(Seeded):
     def test_the_cycle_recipe_has_the_losses_of_the_paper(self):

@@ -182,7 +182,11 @@ class Commands(InFolder):
 
         metrics = _program.call("evaluate", best.id)["metrics"]
         self.assertEqual(
-            metrics, {name: best.metrics[name] for name in ("psnr", "energy_distance", "energy_distance_error")}
+            metrics,
+            {
+                name: best.metrics[name]
+                for name in ("psnr", "image_distance", "image_distance_error", "realism_gap", "fit_gap")
+            },
         )
         self.assertRaisesRegex(ValueError, "--real", _program.call, "evaluate", best.id, "--real")
 
@@ -200,7 +204,7 @@ class Commands(InFolder):
 
     def test_classes_with_random_samples(self):
         best = run(MODES, Sampling()).best
-        self.assertEqual(best.value, best.metrics["energy_distance"])
+        self.assertEqual(best.value, best.metrics["image_distance"])
         self.assertAlmostEqual(best.metrics["diversity"], 0.1 * 2**0.5, places=2)
 
         best.generate("two", condition=2, count=2)

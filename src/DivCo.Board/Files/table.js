@@ -12,7 +12,7 @@ export function table(place, trials, { address, chosen }) {
 
   const heads = names.map((name, column) => element('th', { scope: 'col' }, element('button', {
     type: 'button',
-    textContent: name === ENERGY ? 'Energy distance' : name,
+    textContent: name === DISTANCE ? 'Image distance' : name,
     title: trials.hints[column],
     onclick() {
       [by, down] = [column, by === column ? !down : column === VALUE ? trials.higherIsBetter : column > STATE];
@@ -56,7 +56,7 @@ export function table(place, trials, { address, chosen }) {
   }
 
   function cell(row, column) {
-    const value = trials.at(column, row), text = trials.text(column, value, column === time ? span : column === VALUE ? names[VALUE] === ENERGY ? energy : metric : column > time ? figure : short);
+    const value = trials.at(column, row), text = trials.text(column, value, column === time ? span : column === VALUE ? names[VALUE] === DISTANCE ? distance : metric : column > time ? figure : short);
     if (column === TRIAL) return element('td', {}, element('a', { href: address(value), textContent: value }));
     if (column === STATE) {
       const reason = trials.at(why, row) ?? '';
@@ -78,7 +78,7 @@ export function table(place, trials, { address, chosen }) {
   sort();
 }
 
-const ENERGY = 'energy_distance', energy = value => value.toFixed(2).replace('-0.00', '0.00').replace('-', '−'); // further digits are random
+const DISTANCE = 'image_distance', distance = value => value.toFixed(2).replace('-0.00', '0.00').replace('-', '−'); // further digits are random
 const metric = value => Math.abs(value) > 0.001 && Math.abs(value) < 10 ? value.toFixed(3).replace('-', '−') : short(value);
 const figure = value => Number.isInteger(value) || Math.abs(value) < 0.001 || Math.abs(value) >= 1000 ? short(value) : value.toPrecision(3).replace('-', '−');
 const span = value => value >= 3600 ? `${Math.floor(value / 3600)} h ${Math.floor(value / 60) % 60} min` : value >= 60 ? `${Math.floor(value / 60)} min ${value % 60} s` : `${value} s`;

@@ -20,7 +20,7 @@ internal static class DisplayText
             { } number => number.ToString("0.##e0").Replace('-', '−'),
         };
 
-    /// <summary>Formats a metric with enough digits to compare trials. Energy distances only get two decimals, because further digits are random.</summary>
+    /// <summary>Formats a metric with enough digits to compare trials. Image distances only get two decimals, because further digits are random.</summary>
     public static string Metric(double? value, string name)
     {
         if (value is not { } number || !double.IsFinite(number))
@@ -28,9 +28,9 @@ internal static class DisplayText
             return Number(value);
         }
 
-        if (name == MetricNames.EnergyDistance)
+        if (name == MetricNames.ImageDistance)
         {
-            return MetricNames.FormatEnergyDistance(number).Replace('-', '−');
+            return MetricNames.FormatImageDistance(number).Replace('-', '−');
         }
 
         return Math.Abs(number) is > 0.001 and < 10 ? number.ToString("0.000") : Number(value);

@@ -176,11 +176,6 @@ internal static class SweepTables
     private static IEnumerable<string> DescribeMetric(Sweep sweep)
     {
         var compared = ComparedMetric(sweep);
-        if (MetricNames.RealImages(compared, sweep.Spec?.Trial?.Task ?? "") is { } real)
-        {
-            yield return $"{MetricNames.Heading(compared)}: {real}";
-        }
-
         if (sweep.Status.Tied.Count > 0 && sweep.Status.Trials.Count > 1)
         {
             yield return $"tie: the {compared} of {CountText.Format(sweep.Status.Tied.Count + 1, "trial")} differs only by noise; if you name only the sweep, commands use {sweep.Status.Best}";
@@ -203,7 +198,7 @@ internal static class SweepTables
             _ => "",
         };
 
-    public static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.EnergyDistance;
+    public static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.ImageDistance;
 
     /// <summary>Returns the reason for a trial's state, and whether it has collapsed. Empty if there is nothing to report.</summary>
     /// <param name="isNormal">True to leave out the reason for the state. For a successful trial, it's always left out.</param>
@@ -284,7 +279,13 @@ internal static class SweepTables
         var reported = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
         if (sweep.Spec is null || !StepFields.HasStep(sweep.Spec))
         {
-            return [.. losses, .. KnownMetrics.DiversityTerms.Intersect(reported), MetricNames.Diversity];
+            var gaps = reported.Intersect([MetricNames.RealismGap, MetricNames.FitGap]).ToList();
+            var terms = KnownMetrics.DiversityTerms.Intersect(reported);
+
+            // Until the first checkpoint, only the losses have values.
+            return gaps.Count > 0
+                ? [.. gaps, MetricNames.Diversity, .. losses, .. terms]
+                : [.. losses, .. terms, MetricNames.Diversity];
         }
 
         var shown = reported.Where(name => name != MetricNames.SamplesPerS && !MetricNames.IsError(name));
@@ -299,8 +300,8 @@ internal static class SweepTables
     /// <summary>Returns a trial's value of the compared metric, in green for the best trial and those that are tied with it.</summary>
     private static Cell CreateValueCell(Trial trial, string metric, Sweep sweep) =>
         new(
-            metric == MetricNames.EnergyDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
-                ? MetricNames.FormatEnergyDistance(value)
+            metric == MetricNames.ImageDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
+                ? MetricNames.FormatImageDistance(value)
                 : FormatMetric(trial, metric),
             DescribeStanding(trial, sweep).Length > 0 ? Color.Green : null
         );

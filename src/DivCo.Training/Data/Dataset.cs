@@ -48,6 +48,9 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>Shape of one condition: [classes] or [attributes], or [C, H, W] for an image.</summary>
     internal abstract long[] ConditionShape { get; }
 
+    /// <summary>True if divco draws the images itself, as plain shapes.</summary>
+    internal bool IsSynthetic => Name is Modes.DatasetName or Fills.DatasetName;
+
     /// <summary>Kind of data in the set: labelled images, pairs, two domains or tensors.</summary>
     internal abstract DatasetKind Kind { get; }
 

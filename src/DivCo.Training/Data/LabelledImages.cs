@@ -1,4 +1,3 @@
-using System.Numerics.Tensors;
 using DivCo.Protocol;
 
 namespace DivCo.Training.Data;
@@ -70,14 +69,15 @@ public abstract class LabelledImages(string name, int channels, ImageSize imageS
     /// <summary>Returns the images of each label that has any.</summary>
     internal int[][] GroupByLabel() => [.. Enumerable.Range(0, Count).GroupBy(Label).Select(group => group.ToArray())];
 
-    /// <summary>Returns the images of a label. A vector may be unique, so those with the nearest vectors fill up to <paramref name="least"/>.</summary>
-    internal int[] FindImages(int label, int least)
+    /// <summary>Returns the images of a label.</summary>
+    internal int[] FindImages(int label) => [.. Enumerable.Range(0, Count).Where(index => Label(index) == label)];
+
+    /// <summary>Returns the one-hot class or the attributes of a label.</summary>
+    internal float[] GetVector(int label)
     {
-        var all = Enumerable.Range(0, Count);
-        int[] own = [.. all.Where(index => Label(index) == label)];
-        return Vectors is null || own.Length >= least
-            ? own
-            : [.. all.OrderBy(index => TensorPrimitives.Distance(Vectors[Label(index)], Vectors[label])).Take(least)];
+        var vector = new float[Classes];
+        CopyCondition(label, vector);
+        return vector;
     }
 
     /// <summary>Returns the label of image <paramref name="index"/>, in [0, <see cref="Conditions"/>).</summary>

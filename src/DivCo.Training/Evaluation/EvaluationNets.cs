@@ -17,8 +17,16 @@ internal sealed class EvaluationNets : IDisposable
         (Device, Cache) = (device, new FeatureCache(cacheFolder));
         try
         {
-            Features = settings.WantsFeatures ? Open(settings.FeatureNetwork, ExportedFeatures.MostFeatures) : null;
-            Perceptual = settings.Wants(MetricNames.Perceptual) ? Open(settings.PerceptualNetwork, int.MaxValue) : null;
+            Features = settings.WantsFeatures
+                ? Open(settings.FeatureNetwork, ExportedFeatures.MostFeatures, size => new PhotoFeatures(
+                    size,
+                    stages: 3,
+                    device
+                ))
+                : null;
+            Perceptual = settings.Wants(MetricNames.Perceptual)
+                ? Open(settings.PerceptualNetwork, int.MaxValue, size => new PerceptualFeatures(size, device))
+                : null;
             BatchRunner.CheckMemory(
                 EstimateBytes(settings, training, Features?.Length ?? 0),
                 HostMemory.Bytes,
@@ -32,10 +40,13 @@ internal sealed class EvaluationNets : IDisposable
             throw;
         }
 
-        IFeatureNet Open(string? file, int longest) =>
-            file is null
-                ? new FixedFilters(training.Channels, training.ImageSize, device)
-                : new ExportedFeatures(file, training.Channels, training.ImageSize, device, longest);
+        IFeatureNet Open(string? file, int longest, Func<ImageSize, IFeatureNet> forPhotos) =>
+            file switch
+            {
+                not null => new ExportedFeatures(file, training.Channels, training.ImageSize, device, longest),
+                _ when PhotoFeatures.Suit(training, training.Channels) => forPhotos(training.ImageSize),
+                _ => new FixedFilters(training.Channels, training.ImageSize, device),
+            };
     }
 
     public ComputeDevice Device { get; }

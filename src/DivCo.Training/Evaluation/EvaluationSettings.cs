@@ -34,10 +34,10 @@ public sealed record EvaluationSettings
     /// <summary>Names of the metrics to compute, from <see cref="MetricNames.Evaluated"/>.</summary>
     public IReadOnlyCollection<string> Metrics { get; init; } = MetricNames.Evaluated;
 
-    /// <summary>File of an exported network that computes features. Null to use the fixed filters.</summary>
+    /// <summary>File of an exported network that computes features. Null to use the built-in features.</summary>
     public string? FeatureNetwork { get; init; }
 
-    /// <summary>File of an exported network for perceptual distances. Null to use the fixed filters.</summary>
+    /// <summary>File of an exported network for perceptual distances. Null to use the built-in features.</summary>
     public string? PerceptualNetwork { get; init; }
 
     /// <summary>The real images whose features are compared with those of generated images.</summary>
@@ -132,16 +132,16 @@ public sealed record TrialEvaluation(
     )]
     [Setting(
         "evaluation.features",
-        "Features to compare images by: those of the fixed filters, or of an exported network such as InceptionV3 (relative to the sweep file).",
+        "Features to compare images by: the built-in ones (ResNet18 for photos), or those of an exported network such as InceptionV3 (relative to the sweep file).",
         RuleFrom = nameof(NetworkRule),
-        WhenAbsent = NetworkFields.Filters,
+        WhenAbsent = NetworkFields.BuiltIn,
         When = nameof(FieldConditions.Evaluation)
     )]
     [Setting(
         "evaluation.perceptual",
-        "Network for perceptual_diversity: the fixed filters, or an exported network such as LPIPS (relative to the sweep file).",
+        "Network for perceptual_diversity: the built-in one (ResNet18 for photos), or an exported network such as LPIPS (relative to the sweep file).",
         RuleFrom = nameof(NetworkRule),
-        WhenAbsent = NetworkFields.Filters,
+        WhenAbsent = NetworkFields.BuiltIn,
         When = nameof(FieldConditions.Evaluation)
     )]
     public static TrialEvaluation? Parse(

@@ -45,7 +45,7 @@ public static class DatasetPicture
             LabelledImages images =>
             [
                 .. from label in Enumerable.Range(0, Math.Min(images.Conditions, MostRows))
-                let some = images.FindImages(label, least: 0)
+                let some = images.FindImages(label)
                 let name = SampleGrid.Label(images.NameOf(label), label)
                 select new Row(name, some.Length, images.Channels, (i, image) =>
                     images.CopyImage(some[i], varied.Draw(0, i), image)

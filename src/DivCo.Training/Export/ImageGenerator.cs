@@ -206,15 +206,8 @@ internal static class FixedSamples
     }
 
     /// <param name="state">The task's state, or a copy of it.</param>
-    /// <param name="inspect">Gets the images of each condition at their full size, [16, C, H, W].</param>
     /// <returns>[picture conditions, 16, C, H, W] in [-1, 1], scaled down to <see cref="SizeOf"/>.</returns>
-    public static float[] Generate(
-        GanTask task,
-        IReadOnlyList<FlatTensors> state,
-        ulong seed,
-        CancellationToken abort,
-        Action<float[]>? inspect = null
-    )
+    public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed, CancellationToken abort)
     {
         float[] images = [];
         var conditions = task.PictureConditions;
@@ -227,7 +220,6 @@ internal static class FixedSamples
             DrawLatents(task, seed, condition, first: 0, latents.Values);
             var whole = task.Device.Evaluate(() => task.Generate(state, condition, latents.Tensor));
             var (size, values) = (Layers.SizeOf(whole), ComputeDevice.Read<float>(whole));
-            inspect?.Invoke(values);
             var generated = AreaResize.Apply(values, size, SizeOf((int)whole.shape[1], size));
             images = images.Length > 0 ? images : new float[conditions.Count * generated.Length];
             generated.CopyTo(images.AsSpan(row * generated.Length));

@@ -65,6 +65,8 @@ public sealed class StepRows(Dataset dataset)
 
     public IReadOnlyList<TensorField> Fields => _source.Fields;
 
+    internal Dataset Dataset => dataset;
+
     public StepRow Get(int index) =>
         new(index, $"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), CreateCaption(index))
         {
@@ -79,17 +81,17 @@ public sealed class StepRows(Dataset dataset)
     }
 
     /// <summary>Returns the class of a row. 0 if the data set has no classes.</summary>
-    internal int GetClass(int index) => dataset is LabelledImages { Vectors: null } images ? images.Label(index) : 0;
+    private int GetClass(int index) => dataset is LabelledImages { Vectors: null } images ? images.Label(index) : 0;
 
     /// <summary>Returns random rows, in ascending order.</summary>
     internal int[] Choose(int most) => [.. Shuffle().Take(most).Order()];
 
-    /// <summary>Returns random rows of at most ten classes, equally many of each if possible. They are sorted by class.</summary>
-    internal int[] ChooseByClass(int most) =>
+    /// <summary>Returns random rows of at most so many classes, equally many of each if possible. They are sorted by class.</summary>
+    internal int[] ChooseByClass(int most, int classes = GanTask.LargestPicture) =>
         [
             .. Shuffle()
                 .GroupBy(GetClass)
-                .Take(GanTask.LargestPicture)
+                .Take(classes)
                 .SelectMany(rows => rows.Take(most).Index())
                 .OrderBy(row => row.Index)
                 .Take(most)

@@ -115,7 +115,7 @@ internal static class GoalRules
         where loss.Metric == entry.Name && !StepFields.HasStep(spec) && !space.Corners.Any(loss.IsIn)
         select new Violation(
             entry.Field,
-            $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.EnergyDistance}"
+            $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.ImageDistance}"
         );
 
     private static IEnumerable<Violation> CheckMetrics(SweepSpec spec)

@@ -21,8 +21,11 @@ public static class KnownMetrics
         LossCycle,
         LossKl,
         SamplesPerS,
-        EnergyDistance,
-        EnergyError,
+        ImageDistance,
+        ImageDistanceError,
+        RealismGap,
+        FitGap,
+        CopiedShare,
         Diversity,
         SampleVariance,
         .. Evaluated,
@@ -58,8 +61,13 @@ public static class KnownMetrics
             LossCycle => "distance between images and their translations there and back",
             LossKl => "divergence of encoded latents from the normal distribution",
             SamplesPerS => "conditions that a trial trains on per second",
-            EnergyDistance =>
-                "distance between generated and training images, by layout and texture: about 0 for real images, above 1 for very bad ones",
+            ImageDistance =>
+                $"the sum of {RealismGap} (do the images look real?) and {FitGap} (do they fit their class or input?)",
+            RealismGap => "feature distance between generated and real images; other real images get more than 0 too",
+            FitGap =>
+                "mismatch between images and their class or input: 0 at best, about 1 if the generator ignores it",
+            CopiedShare =>
+                "share of generated images that copy a training image; only for at most 1,000 training images",
             _ when IsError(metric) =>
                 $"standard error of {metric[..^ErrorSuffix.Length]}: how much it would change with other latents",
             Diversity => "pixel difference between images of one condition; it doesn't measure their quality",

@@ -13,8 +13,8 @@ public static class NetworkFields
     /// <summary>Maximum size of a network's file in bytes: enough for a billion weights.</summary>
     public const long MaxFileBytes = 4L << 30;
 
-    /// <summary>Value with which an evaluation uses the fixed filters instead of an exported network.</summary>
-    public const string Filters = "filters";
+    /// <summary>Value with which an evaluation uses the built-in features instead of an exported network.</summary>
+    public const string BuiltIn = "auto";
 
     private static readonly string[] _paths =
     [
@@ -73,15 +73,15 @@ public static class NetworkFields
             );
     }
 
-    /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and not the fixed filters.</summary>
+    /// <summary>Returns true if a value of a field of <c>evaluation</c> names an exported network, and not the built-in features.</summary>
     public static bool IsEvaluationNetwork(string value) =>
         IsUpload(value) || value.EndsWith(".pt2", StringComparison.Ordinal);
 
     /// <summary>The rule of a field of <c>evaluation</c> that allows a network.</summary>
     internal static FieldRule EvaluationRule =>
         new FieldRule.Text(
-            $@"^({Filters}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
-            $"{Filters}, or the path of a .pt2 file"
+            $@"^({BuiltIn}|[0-9a-f]{{64}}|[^\x00-\x1f]{{1,1020}}\.pt2(@sha256:[0-9a-f]{{64}})?)$",
+            $"{BuiltIn}, or the path of a .pt2 file"
         );
 
     /// <inheritdoc cref="ReplaceValues"/>

@@ -61,9 +61,9 @@ public static class SweepFields
             "Metric that trials and checkpoints are compared by."
         )
         {
-            Default = new($"{MetricNames.EnergyDistance}; the first of metrics")
+            Default = new($"{MetricNames.ImageDistance}; the first of metrics")
             {
-                OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : MetricNames.EnergyDistance,
+                OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : MetricNames.ImageDistance,
             },
         },
         new(

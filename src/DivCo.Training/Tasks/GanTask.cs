@@ -146,12 +146,24 @@ internal abstract class GanTask : TrainingTask
         var images = perCall == rows ? Call(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
         return images.MoveToOuterDisposeScope();
 
-        // A generator with a linear output may leave [-1, 1].
-        Tensor Call(Tensor part)
-        {
-            using var scope = NewDisposeScope();
-            return CallGenerator(state, condition, part, given).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
-        }
+        Tensor Call(Tensor part) => CallClamped(state, condition, part, given);
+    }
+
+    /// <summary>Generates one image for each of several conditions, as <see cref="Generate"/> does. They needn't be those of the task's data set.</summary>
+    /// <param name="inputs">[rows, .. shape of a condition].</param>
+    /// <param name="latents">[rows, latent dim], in host memory.</param>
+    /// <param name="isFromB">True if the inputs are images of domain B.</param>
+    /// <returns>[rows, C, H, W] in [-1, 1].</returns>
+    public Tensor GenerateEach(IReadOnlyList<FlatTensors> state, Tensor inputs, Tensor latents, bool isFromB)
+    {
+        using var _ = no_grad();
+        using var scope = NewDisposeScope();
+        var perCall = Config.Model.CountRowsPerCall((int)inputs.shape[0]);
+        var condition = isFromB ? Conditions - 1 : 0;
+        var parts = latents
+            .split(perCall)
+            .Zip(inputs.split(perCall), (drawn, given) => CallClamped(state, condition, drawn, given));
+        return cat(parts.ToList(), 0).MoveToOuterDisposeScope();
     }
 
     /// <summary>Returns the latent that gives a condition's images the look of an image. Null if the task has no encoder for that.</summary>
@@ -159,7 +171,7 @@ internal abstract class GanTask : TrainingTask
     /// <returns>[1, latent dim].</returns>
     public virtual Tensor? EncodeStyle(int condition, Tensor image) => null;
 
-    /// <summary>Calls the generator once, in evaluation mode.</summary>
+    /// <summary>Calls the generator once, in evaluation mode. The input has one row, or one for each latent.</summary>
     /// <inheritdoc cref="Generate" path="/param"/>
     protected abstract Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
@@ -175,6 +187,13 @@ internal abstract class GanTask : TrainingTask
     /// <summary>Selects up to <paramref name="most"/> of <paramref name="count"/> conditions at equal distances, starting with the first.</summary>
     private static IEnumerable<int> EvenlySpread(int count, int most) =>
         Enumerable.Range(0, Math.Min(count, most)).Select(row => (int)((long)row * count / Math.Min(count, most)));
+
+    /// <summary>Calls the generator, and limits its images to [-1, 1], which a linear output may leave.</summary>
+    private Tensor CallClamped(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor input)
+    {
+        using var scope = NewDisposeScope();
+        return CallGenerator(state, condition, latents, input).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
+    }
 
     private Tensor UploadCondition(int condition)
     {

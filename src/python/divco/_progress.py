@@ -56,11 +56,11 @@ class Progress:
 def render_table(sweep: Json) -> str:
     """Returns HTML with the state of a sweep, its running trials and its best ones."""
     status, searched = sweep["status"], sorted(sweep["spec"]["parameters"])
-    losses = _choose_losses(sweep)
-    rows = [_render_row("th", ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"], *losses]), ""])]
+    columns = [*_choose_parts(sweep), *_choose_losses(sweep)]
+    rows = [_render_row("th", ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"], *columns]), ""])]
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
         parameters, metrics = read_parameters(trial), trial["metrics"]
-        values = [*map(parameters.get, searched), trial.get("value"), *map(metrics.get, losses)]
+        values = [*map(parameters.get, searched), trial.get("value"), *map(metrics.get, columns)]
         remark = trial["waiting"] or trial["remark"] or trial.get("collapse", {}).get("reason") or trial["reason"]
         bar = f'<progress value="{trial["step"]:d}" max="{trial["steps"]:d}"></progress>'
         label = str(read_index(trial))
@@ -70,6 +70,12 @@ def render_table(sweep: Json) -> str:
             label += " (tied)"
         rows.append(_render_row("td", [label, read_state(trial), f"{trial['step']}/{trial['steps']}", bar, *map(_format, values), _format(remark)]))
     return f"<p><b>{_format(sweep['id'])}</b> {read_state(status)}: {_format(status['reason'])}</p><table>{''.join(rows)}</table>"
+
+
+def _choose_parts(sweep: Json) -> list[str]:
+    """Returns the parts of the default metric and the diversity, if trials have reported them."""
+    reported = {name for trial in sweep["status"]["trials"] for name in trial["metrics"]} - {sweep["spec"]["metric"]["name"]}
+    return [name for name in ("realism_gap", "fit_gap", "diversity") if name in reported]
 
 
 def _choose_losses(sweep: Json) -> list[str]:

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from ._resnet import ResNet18
 from .steps import number
 
 __all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "squared_gradient"]
@@ -149,13 +150,13 @@ class Perceptual(nn.Module):
     """The L1 distances between another network's features of generated and of real images, added up (Johnson et al., ECCV 2016).
 
     `network` takes images in [-1, 1], and returns a list of feature maps. It's frozen here. `weights` has a factor for each map.
-    Without arguments, this is the loss of pix2pixHD and SPADE, for which torchvision downloads VGG-19.
+    Without arguments, it uses three stages of the ResNet18 that comes with divco, for grey or colour images.
     """
 
     def __init__(self, network: nn.Module | None = None, weights: Sequence[float] | None = None) -> None:
         super().__init__()
-        self.network = (_VGG19() if network is None else network).requires_grad_(False)
-        self.weights = weights or ((1 / 32, 1 / 16, 1 / 8, 1 / 4, 1) if network is None else None)
+        self.network = (ResNet18() if network is None else network).requires_grad_(False)
+        self.weights = weights
 
     def forward(self, generated: Tensor, real: Tensor) -> Tensor:
         """Returns the loss of each row, [rows], for images [rows, C, H, W]."""
@@ -163,18 +164,3 @@ class Perceptual(nn.Module):
         return sum(
             weight * distance for weight, distance in zip(self.weights or [1] * len(distances), distances, strict=True)
         )
-
-
-class _VGG19(nn.Module):
-    """Returns the first activation of each of VGG-19's five stages. As in pix2pixHD, images aren't normalised for ImageNet."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        from torchvision.models import vgg19
-
-        layers = vgg19(weights="IMAGENET1K_V1").features
-        self.stages = nn.ModuleList(layers[start:end] for start, end in ((0, 2), (2, 7), (7, 12), (12, 21), (21, 30)))
-
-    def forward(self, images: Tensor) -> list[Tensor]:
-        x = images.expand(-1, 3, -1, -1)
-        return [x := stage(x) for stage in self.stages]

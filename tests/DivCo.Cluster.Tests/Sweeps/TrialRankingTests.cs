@@ -86,7 +86,7 @@ public sealed class TrialRankingTests
         {
             Spec = new SweepSpec(_spec)
             {
-                Metric = new() { Name = "energy_distance", Goal = "minimize" },
+                Metric = new() { Name = "image_distance", Goal = "minimize" },
             },
         };
         Assert.Equal([5, 0], TrialRanking.FindTied(state, TrialRanking.FindBest(state)!));
@@ -100,7 +100,7 @@ public sealed class TrialRankingTests
             {
                 Report = trial.Report with
                 {
-                    Metrics = new Dictionary<string, double> { ["energy_distance_error"] = error },
+                    Metrics = new Dictionary<string, double> { ["image_distance_error"] = error },
                 },
             };
     }

@@ -79,10 +79,13 @@ public sealed class ResultReuseTests
             ).Found!.IsWhole
         );
 
-        // A user's own metrics are among those of the samples, and see the test images too.
+        // The default metric sees the test images too. A user's own metrics see them only if the trial is evaluated.
+        Assert.False(
+            Decide(Order(trial), earlier, data: _data with { Test = null }).Found!.Checkpoints[0].HasSampleMetrics
+        );
         trial.Metrics["psnr"] = new() { File = new string('a', 64) };
         Assert.True(Choose(trial, Judged(100, "test images", ("recall", 0.5)))!.Checkpoints[0].HasSampleMetrics);
-        Assert.False(Choose(trial, Judged(100, "other test images", ("recall", 0.5)))!.Checkpoints[0].HasSampleMetrics);
+        Assert.False(Decide(Order(trial), Earlier(Trial(100), Checkpoint(100))).Found!.Checkpoints[0].HasSampleMetrics);
 
         static WrittenCheckpoint Judged(int step, string test, params (string Name, double Value)[] metrics) =>
             Checkpoint(step) with
@@ -301,7 +304,8 @@ public sealed class ResultReuseTests
             Samples = new(
                 "",
                 new Dictionary<string, double> { ["diversity"] = 1, ["sample_variance"] = 1 },
-                new Dictionary<string, string>()
+                new Dictionary<string, string>(),
+                _data.Test
             ),
         };
 }

@@ -234,15 +234,7 @@ public sealed class CheckpointUseTests
             "--output-dir",
             scenario.Results
         );
-        await Refused(
-            scenario,
-            "--features vgg: must be filters or FILE.pt2",
-            2,
-            "evaluate",
-            folder,
-            "--features",
-            "vgg"
-        );
+        await Refused(scenario, "--features vgg: must be auto or FILE.pt2", 2, "evaluate", folder, "--features", "vgg");
         await Refused(
             scenario,
             "metrics contains \"beauty\"; allowed: frechet_distance",

@@ -33,6 +33,42 @@ public sealed class EvaluationTests
         Assert.Equal(4, Directory.GetFiles(Path.Combine(scenario.Data, "feature-nets")).Length);
     }
 
+    [Theory]
+    [InlineData("class_conditional", "fashion-mnist")]
+    [InlineData("paired", "edges-to-fashion")]
+    [InlineData("unpaired", "sneakers-to-boots")]
+    [Trait("speed", "long")]
+    public async Task The_default_metric_is_that_of_evaluate_on_the_test_images_for_any_number_of_workers(
+        string task,
+        string dataset
+    )
+    {
+        await using var scenario = new Scenario();
+        await scenario.Server("north", devices: 2);
+        var spec = Specs
+            .Translation(task, dataset, steps: 2)
+            .Replace(", elastic: {min: 1, max: 2} ", "")
+            .Replace("batch_size: 4", "batch_size: 8");
+        var two = await (await scenario.Submit(spec)).WaitForSuccess();
+        var one = await (await scenario.Submit(spec.Replace("workers: 2", "workers: 1"))).WaitForSuccess();
+        var evaluated = await scenario.Run(
+            "evaluate",
+            $"{one.Id}/0",
+            "--metrics",
+            MetricNames.ImageDistance,
+            "--output",
+            "json"
+        );
+        evaluated.MustSucceed();
+        Assert.Mentions(evaluated.Output, "ResNet18", "320 test images");
+        Assert.Null(one.Status.Trials[0].Reused);
+        foreach (var name in (string[])[MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap])
+        {
+            var expected = evaluated.Json.GetProperty("figures").GetProperty(name).GetDouble();
+            Assert.All([one, two], sweep => Assert.Equal(expected, sweep.Status.Trials[0].Checkpoint.Metrics[name]));
+        }
+    }
+
     private static string Evaluated(int workers) =>
         Specs
             .Tiny(workers: workers)

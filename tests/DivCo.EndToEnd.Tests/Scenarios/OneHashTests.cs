@@ -41,12 +41,14 @@ public sealed partial class OneHashTests
         Assert.Equal(
             [
                 "diversity",
-                "energy_distance",
-                "energy_distance_error",
+                "fit_gap",
+                "image_distance",
+                "image_distance_error",
                 "loss_adv",
                 "loss_contra",
                 "loss_d",
                 "loss_g",
+                "realism_gap",
                 "sample_variance",
                 "samples_per_s",
             ],

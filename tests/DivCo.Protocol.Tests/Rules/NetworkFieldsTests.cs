@@ -24,9 +24,9 @@ public sealed class NetworkFieldsTests
         );
 
     [Theory]
-    [InlineData("a.pt2", "filters", "features", "")]
-    [InlineData("filters", "nets/a b.pt2", "perceptual", "")]
-    [InlineData("filter", "filters", "", "features")]
+    [InlineData("a.pt2", "auto", "features", "")]
+    [InlineData("auto", "nets/a b.pt2", "perceptual", "")]
+    [InlineData("filters", "auto", "", "features")]
     [InlineData("a.pt2", "none", "features", "perceptual")]
     public void An_evaluation_takes_networks_or_words(string features, string perceptual, string network, string wrong)
     {

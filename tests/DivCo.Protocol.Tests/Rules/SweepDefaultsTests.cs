@@ -51,7 +51,7 @@ public sealed class SweepDefaultsTests
                 )
         );
         Assert.Equal(
-            (1, "auto", "energy_distance", "minimize", 1),
+            (1, "auto", "image_distance", "minimize", 1),
             (
                 complete.Limits.MaxTrials,
                 complete.Method,
@@ -119,7 +119,7 @@ public sealed class SweepDefaultsTests
 
     [Theory]
     [InlineData("loss_g", "minimize")]
-    [InlineData("energy_distance", "minimize")]
+    [InlineData("image_distance", "minimize")]
     [InlineData("diversity", "maximize")]
     [InlineData("samples_per_s", "maximize")]
     [InlineData("frechet_distance", "minimize")]

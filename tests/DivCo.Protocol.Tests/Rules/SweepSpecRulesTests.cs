@@ -146,7 +146,7 @@ public sealed class SweepSpecRulesTests
         """{"early_terminate": {"min_steps": 1900}}""",
         "early_terminate.min_steps",
         "checkpoint",
-        "energy_distance"
+        "image_distance"
     )]
     [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "above 0")]
     [InlineData("""{"resources": {"priority": 5000}}""", "resources.priority", "at most 1000")]

@@ -116,10 +116,16 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines, I
 
         if (trial.Evaluation is null)
         {
+            // A training reads the test images only at its first checkpoint.
+            if (withPixels && training.HeldBack > 0)
+            {
+                FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+            }
+
             return (
                 null,
                 training.HeldBack > 0
-                    ? $"{training.HeldBack} more {CountText.Verb(training.HeldBack, "is", "are")} held back for testing; to compare generated images with them, add evaluation: {{}} to trial"
+                    ? $"{training.HeldBack} more {CountText.Verb(training.HeldBack, "is", "are")} held back for testing; for more metrics than {MetricNames.ImageDistance}, add evaluation: {{}} to trial"
                     : null
             );
         }

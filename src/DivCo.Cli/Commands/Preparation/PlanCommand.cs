@@ -116,9 +116,7 @@ internal static class PlanCommand
             .List(spec, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable))
             .Take(SweepDatasets.MaxChecked)
             .ToList();
-        var test = training
-            .Where(_ => spec.Trial.Evaluation is not null || StepFields.HasStep(spec))
-            .Select(set => set with { Split = Split.Test });
+        var test = training.Select(set => set with { Split = Split.Test });
         return training.Count == 0 ? null : DatasetCatalog.CountCacheBytes(training.Concat(test));
     }
 

@@ -29,12 +29,13 @@ internal static class EvaluateCommand
     );
     public static readonly Option<string?> Features = new("--features")
     {
-        Description = "filters (default), which need no training; or FILE.pt2, an exported network such as InceptionV3",
+        Description =
+            "auto (default), which is ResNet18 for photos; or FILE.pt2, an exported network such as InceptionV3",
         HelpName = "net",
     };
     public static readonly Option<string?> Perceptual = new("--perceptual")
     {
-        Description = "filters (default), or FILE.pt2, an exported network such as LPIPS",
+        Description = "auto (default), or FILE.pt2, an exported network such as LPIPS",
         HelpName = "net",
     };
     public static readonly Option<string[]> Metrics = new("--metrics")
@@ -56,6 +57,16 @@ internal static class EvaluateCommand
     {
         Description = "Evaluate real images of the dataset instead of generated ones, as a baseline",
     };
+
+    /// <summary>The metrics that are computed together with the default metric.</summary>
+    private static readonly string[] _distanceParts =
+    [
+        MetricNames.ImageDistance,
+        MetricNames.ImageDistanceError,
+        MetricNames.RealismGap,
+        MetricNames.FitGap,
+        MetricNames.CopiedShare,
+    ];
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -88,7 +99,13 @@ internal static class EvaluateCommand
         {
             if (inference.Checkpoint.Config.Step is null)
             {
-                Evaluate(inference, settings, isReal, terminal);
+                Evaluate(
+                    inference,
+                    settings,
+                    isReal,
+                    withDistance: !arguments.IsGiven(Metrics) || settings.Metrics.Any(_distanceParts.Contains),
+                    terminal
+                );
             }
             else
             {
@@ -125,6 +142,8 @@ internal static class EvaluateCommand
             throw new CommandException(ExitCode.Usage, $"the trial's step has no method measure; {Advice}");
         }
 
+        WarnOfCopies(metrics, terminal);
+
         // JSON has no NaN.
         var finite = metrics.ToDictionary(
             one => one.Key,
@@ -141,11 +160,26 @@ internal static class EvaluateCommand
         );
     }
 
+    private static void WarnOfCopies(IReadOnlyDictionary<string, double> metrics, Terminal terminal)
+    {
+        if (MetricNames.WarnOfCopies(metrics) is { } warning)
+        {
+            terminal.WriteRemark($"warning: the generator {warning}");
+        }
+    }
+
     private static string FormatMetric(KeyValuePair<string, double> metric) =>
         $"  {metric.Key, -24} {metric.Value:0.#####}";
 
-    private static void Evaluate(Inference inference, EvaluationSettings settings, bool isReal, Terminal terminal)
+    private static void Evaluate(
+        Inference inference,
+        EvaluationSettings settings,
+        bool isReal,
+        bool withDistance,
+        Terminal terminal
+    )
     {
+        settings = settings with { Metrics = [.. settings.Metrics.Except(_distanceParts)] };
         var (checkpoint, sizes) = (inference.Checkpoint, inference.Checkpoint.Config.Model);
         var rows = sizes.CountRowsPerCall(Evaluator.Rows);
         var runner = inference.FitIntoMemory(
@@ -170,7 +204,20 @@ internal static class EvaluateCommand
             );
         }
 
-        var result = isReal ? evaluator.EvaluateReal(model) : evaluator.Evaluate(model);
+        var result = (settings.Metrics.Count, isReal) switch
+        {
+            (0, _) => new EvaluationResult(isReal ? null : model.Step, GanJudge.Samples, Sets: []),
+            (_, true) => evaluator.EvaluateReal(model),
+            _ => evaluator.Evaluate(model),
+        };
+        if (withDistance)
+        {
+            using var judge = new GanJudge(training, settings.Against == Split.Test ? test : null, runner.Abort);
+            var judged = isReal ? judge.JudgeReal(settings.Seed) : judge.Judge(model, settings.Seed);
+            result = result with { Sets = [.. result.Sets, judged] };
+            WarnOfCopies(judged.Metrics, terminal);
+        }
+
         var subject = isReal ? "real images" : $"step {result.Step}";
         Write(result, subject, settings.Against == Split.Train ? Train : Test, terminal);
 
@@ -238,14 +285,14 @@ internal static class EvaluateCommand
         }
     }
 
-    /// <summary>Tests the network that an option names, and returns its path. Null for the fixed filters, which need no file.</summary>
+    /// <summary>Tests the network that an option names, and returns its path. Null for the built-in features, which need no file.</summary>
     private static async Task<string?> TestNetworkAsync(
         Option<string?> option,
         ParseResult arguments,
         CancellationToken cancel
     )
     {
-        if (arguments.GetValue(option) is not ({ } file and not NetworkFields.Filters))
+        if (arguments.GetValue(option) is not ({ } file and not NetworkFields.BuiltIn))
         {
             return null;
         }
@@ -254,7 +301,7 @@ internal static class EvaluateCommand
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"{option.Name} {file}: must be {NetworkFields.Filters} or FILE.pt2"
+                $"{option.Name} {file}: must be {NetworkFields.BuiltIn} or FILE.pt2"
             );
         }
 

@@ -137,6 +137,11 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
                 "is inexact: it continued on another hardware class or arithmetic, so its weights can't be reproduced bit for bit";
         }
 
+        if (MetricNames.WarnOfCopies(trial.Report.Metrics) is { } warning)
+        {
+            view.Remark += view.Remark.Length > 0 ? $"; {warning}" : warning;
+        }
+
         if (trial.Repeats is { } repeated)
         {
             view.Repeats = repeated;

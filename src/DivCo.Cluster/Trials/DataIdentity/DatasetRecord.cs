@@ -18,7 +18,7 @@ namespace DivCo.Cluster.Trials;
 /// <param name="claim">The right to record a hash in the sweep's folder. Null to record it without a check.</param>
 internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, SweepClaim? claim = null)
 {
-    /// <summary>Recorded instead of a hash if a step has no held-out rows.</summary>
+    /// <summary>Recorded instead of a hash if there is no test split.</summary>
     private const string None = "none";
 
     /// <summary>Opens the images of a trial, wherever they are now. The first reader records their hash.</summary>
@@ -48,7 +48,7 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
     }
 
     /// <summary>
-    /// Opens the test split for a user's step. Null if there is none. The step is then measured on training rows, so the record also keeps a test
+    /// Opens the test split. Null if there is none. Checkpoints are then measured on training data, so the record also keeps a test
     /// split from appearing or disappearing during the sweep.
     /// </summary>
     /// <inheritdoc cref="Open" path="/exception"/>

@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>SHA-256 hashes of the images that one server has for a trial.</summary>
 /// <param name="Train">Hash of the training images.</param>
-/// <param name="Test">The <see cref="Dataset.PixelsSha256"/> of the test images. Null if there are none, or if the trial doesn't use them.</param>
+/// <param name="Test">The <see cref="Dataset.PixelsSha256"/> of the test images. Null if there are none.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialData(string Train, string? Test)
 {
@@ -32,7 +32,7 @@ public sealed record TrialData(string Train, string? Test)
         {
             var config = TrainingConfig.Parse(trial, options.NetworkFile);
             var train = record.Open(config, Split.Train);
-            return new TrialData(train.Sha256, OpenTest(trial, config, record)?.PixelsSha256)
+            return new TrialData(train.Sha256, record.OpenHeldOut(config)?.PixelsSha256)
             {
                 Pixels = train.PixelsSha256,
                 LoadSize = train.Preparation?.LoadSize,
@@ -40,23 +40,6 @@ public sealed record TrialData(string Train, string? Test)
             };
         }
         catch (Exception e) when (e is DatasetException or TrainingConfigException)
-        {
-            return null;
-        }
-    }
-
-    private static Dataset? OpenTest(TrialSpec trial, TrainingConfig config, DatasetRecord record)
-    {
-        if (config.Step is not null)
-        {
-            return record.OpenHeldOut(config);
-        }
-
-        try
-        {
-            return trial.Evaluation is null ? null : record.Open(config, Split.Test);
-        }
-        catch (DatasetException e) when (e.IsWithoutTestImages)
         {
             return null;
         }

@@ -297,12 +297,13 @@ internal static class ResultReuse
         public static ValidValues Find(TrialSpec trial, TrainedTrial earlier, TrialData data)
         {
             var isCurrent = earlier.MetricsVersion == MetricNames.Version;
+            var heldOut = earlier
+                .Checkpoints.Where(one => one.Samples is not null)
+                .Select(one => one.Samples!.TestSha256);
+            var samples = isCurrent && heldOut.Distinct().SequenceEqual([data.Test]);
             if (trial.HasStep)
             {
-                var heldOut = earlier
-                    .Checkpoints.Where(one => one.Samples is not null)
-                    .Select(one => one.Samples!.TestSha256);
-                return new(trial, isCurrent && heldOut.Distinct().SequenceEqual([data.Test]), Evaluation: false);
+                return new(trial, samples, Evaluation: false);
             }
 
             var tests = earlier
@@ -313,8 +314,9 @@ internal static class ResultReuse
             var hasSameTest = tests.SequenceEqual([data.Test]);
 
             // A user's own metrics see the test images, if the trial is evaluated.
-            var seesTest = trial.Metrics.Count > 0 && (trial.Evaluation ?? earlier.Trial.Evaluation) is not null;
-            return new(trial, isCurrent && (hasSameTest || !seesTest), isCurrent && isSame && hasSameTest);
+            var seeOtherImages =
+                trial.Metrics.Count > 0 && (trial.Evaluation is null) != (earlier.Trial.Evaluation is null);
+            return new(trial, samples && !seeOtherImages, isCurrent && isSame && hasSameTest);
         }
 
         public WrittenCheckpoint Filter(WrittenCheckpoint checkpoint)

@@ -349,7 +349,7 @@ internal sealed class DeviceTrial(
             TrialHash = Ticket.TrialHash,
             Trial = TrialFile.Write(Ticket.Trial),
             Evaluation = _images.Evaluation,
-            HeldOut = _images.HeldOut,
+            GetHeldOut = _images.GetHeldOut,
             NotEvaluated = _images.NotEvaluated,
             Report = _ => { },
             CheckpointWritten = _ => { },

@@ -68,6 +68,7 @@ internal sealed class SimulatedCurve
             figures[name] = Noise;
         }
 
+        figures[MetricNames.CopiedShare] = 0;
         figures[MetricNames.SampleVariance] = Diversity;
         return figures;
     }

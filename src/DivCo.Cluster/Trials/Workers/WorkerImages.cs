@@ -15,19 +15,18 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
         ticket.GetClaim(options)
     );
 
+    private Lazy<Dataset?>? _heldOut;
+
     /// <inheritdoc cref="QuorumReport.Reading"/>
     public string? Reading { get; private set; } = "";
 
     /// <summary>Null if the trial isn't evaluated.</summary>
     public TrialEvaluation? Evaluation { get; private set; }
 
-    /// <summary>The test split, if the trial has its own step. Null if it hasn't, or if there is none.</summary>
-    public Dataset? HeldOut { get; private set; }
-
     /// <summary>Why the trial isn't evaluated, although its settings ask for that. Otherwise null.</summary>
     public string? NotEvaluated { get; private set; }
 
-    /// <summary>Opens the training images and the test images, and returns the training images.</summary>
+    /// <summary>Opens the training images and those of an evaluation, and returns the training images.</summary>
     public Dataset Open(TrainingConfig config, CancellationToken cancel)
     {
         try
@@ -35,7 +34,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
             var dataset = _data.Open(config, Split.Train);
             ReadEvaluation(config);
-            HeldOut = config.Step is null ? null : _data.OpenHeldOut(config);
+            _heldOut = new(() => Evaluation?.Test ?? _data.OpenHeldOut(config), LazyThreadSafetyMode.PublicationOnly);
             if (dataset.Warning is { } warning)
             {
                 log.LogWarning("{Trial} gets its images slowly: {Warning}", ticket.TrialId, warning);
@@ -57,6 +56,13 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
         {
             Reading = null;
         }
+    }
+
+    /// <summary>Returns the test split, or null if there is none. The first call opens it, so that the first step doesn't wait for it.</summary>
+    public Dataset? GetHeldOut(CancellationToken cancel)
+    {
+        using var reading = new ReadingScope(_ => { }, TimeSpan.FromSeconds(2), cancel);
+        return _heldOut!.Value;
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>

@@ -8,15 +8,15 @@ using static TorchSharp.torch.nn;
 namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
-/// Features that need no training, for images of any size and number of channels. A thumbnail describes the layout and the colours, and the saturation how
+/// Features for images that <see cref="PhotoFeatures"/> don't suit. A thumbnail describes the layout and the colours, and the saturation how
 /// much the channels differ. The texture is the mean response of three layers of random filters, which ignore constant areas. Random filters suffice to
 /// describe textures (Ustyuzhaninov, Brendel, Gatys and Bethge, ICLR 2017).
 /// </summary>
 /// <remarks>
 /// The filters run at the image's own size, then at a quarter of it, and so on until it fits into a patch of 32 x 32 pixels. At each scale they see at
-/// most nine patches, so large images cost little more than small ones. After a change, run docs/scripts/ranking and raise the metrics' version.
+/// most nine patches, so large images cost little more than small ones. After a change, raise the metrics' version.
 /// </remarks>
-internal sealed class FixedFilters : IFeatureNet
+internal sealed class FixedFilters : ILayoutNet
 {
     private const int Patch = 32;
     private const int PatchesPerSide = 3;
@@ -55,9 +55,17 @@ internal sealed class FixedFilters : IFeatureNet
 
     public Tensor Features(Tensor images)
     {
-        using var _ = no_grad();
         using var scope = NewDisposeScope();
-        List<Tensor> parts = [Weigh(functional.adaptive_avg_pool2d(images, [_thumbnail, _thumbnail]).flatten(1), 1)];
+        return Describe(images).Features.MoveToOuterDisposeScope();
+    }
+
+    /// <remarks>The layout has the thumbnail, and the responses of the second layer at the smallest scale.</remarks>
+    public (Tensor Features, Tensor Layout) Describe(Tensor images)
+    {
+        using var _ = no_grad();
+        var thumbnail = Weigh(functional.adaptive_avg_pool2d(images, [_thumbnail, _thumbnail]).flatten(1), 1);
+        List<Tensor> parts = [thumbnail];
+        List<Tensor> maps = [];
         if (images.shape[1] > 1)
         {
             // Grey lies in the middle of all colours, so the thumbnails of grey images are close to those of colourful ones.
@@ -72,14 +80,16 @@ internal sealed class FixedFilters : IFeatureNet
                 from left in PlacePatches(size.Width)
                 select images.narrow(2, top, Math.Min(Patch, size.Height)).narrow(3, left, Math.Min(Patch, size.Width))
             ).ToList();
-            var responses = Respond(cat(patches, 0), patches.Count == 1 ? _regions : 1);
+            maps = Respond(cat(patches, 0));
+            var regions = patches.Count == 1 ? _regions : 1;
+            var responses = cat(maps.ConvertAll(map => functional.adaptive_avg_pool2d(map, [regions, regions])), 1);
 
             // The root keeps a few strong edges from hiding the fine texture.
             var texture = responses.reshape(patches.Count, images.shape[0], -1).mean([0]).sqrt();
             parts.Add(Weigh(texture, TextureWeight / Math.Sqrt(_scales.Count)));
         }
 
-        return cat(parts, 1).MoveToOuterDisposeScope();
+        return (cat(parts, 1), cat([thumbnail, Weigh(maps[1].flatten(1), TextureWeight)], 1));
     }
 
     public void Dispose() => Array.ForEach(_filters, filters => filters.Dispose());
@@ -111,10 +121,10 @@ internal sealed class FixedFilters : IFeatureNet
         return features.mul(factor);
     }
 
-    /// <summary>Returns the mean magnitude of each filter's response in each region, [patches, filters * regions * regions].</summary>
-    private Tensor Respond(Tensor maps, int regions)
+    /// <summary>Returns the magnitudes of each layer's responses, [patches, filters, h, w].</summary>
+    private List<Tensor> Respond(Tensor maps)
     {
-        List<Tensor> means = [];
+        List<Tensor> layers = [];
         foreach (var filters in _filters)
         {
             var padded = functional.pad(maps, [1, 1, 1, 1], PaddingModes.Replicate);
@@ -125,9 +135,9 @@ internal sealed class FixedFilters : IFeatureNet
                 [0, 0],
                 ceil_mode: true
             );
-            means.Add(functional.adaptive_avg_pool2d(maps, [regions, regions]));
+            layers.Add(maps);
         }
 
-        return cat(means, 1).flatten(1);
+        return layers;
     }
 }

@@ -16,3 +16,11 @@ internal interface IFeatureNet : IDisposable
     /// <returns>[images, F], float32.</returns>
     Tensor Features(Tensor images);
 }
+
+/// <summary>A network that also describes where things are in an image.</summary>
+internal interface ILayoutNet : IFeatureNet
+{
+    /// <summary>Returns the features, [images, F], and values that keep their positions, [images, L]. Needs a dispose scope.</summary>
+    /// <param name="images">[images, C, H, W] in [-1, 1].</param>
+    (Tensor Features, Tensor Layout) Describe(Tensor images);
+}

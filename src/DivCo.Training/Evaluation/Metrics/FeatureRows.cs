@@ -31,6 +31,13 @@ internal sealed class FeatureRows
 
     public int Count { get; }
 
+    /// <summary>Copies rows of equal length. There must be at least one.</summary>
+    public static FeatureRows Join(IEnumerable<float[]> rows)
+    {
+        var all = rows.ToList();
+        return new(all.SelectMany(row => row).ToArray(), all[0].Length);
+    }
+
     public ReadOnlySpan<float> Row(int index) => Values.Span.Slice(index * Length, Length);
 
     /// <summary>Returns the rows at <paramref name="indices"/>, in that order.</summary>

@@ -60,7 +60,7 @@ internal sealed class ClassConditionalTask : GanTask
             Find(state, _networks.Generator.Parameters)!.Constants,
             new CallBuffers(Find(state, _networks.Generator.Statistics), Result: null, Latents: latents),
             Device.Upload(latents),
-            LatentRows.Repeat(input, latents.shape[0])
+            LatentRows.Repeat(input, latents.shape[0] / input.shape[0])
         );
 
     private ShardTensors TensorsOfLast(int shard) => TensorsOf(shard, Config.DiscriminatorUpdates - 1);

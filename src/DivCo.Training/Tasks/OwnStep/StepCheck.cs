@@ -131,7 +131,7 @@ public static class StepCheck
         foreach (var (field, name) in GoalRules.MetricsOf(sweep).Where(goal => !reported.Contains(goal.Name)))
         {
             var advice =
-                name == MetricNames.EnergyDistance
+                name == MetricNames.ImageDistance
                     ? $". For {name}, its method sample must return an image with the name and the shape of one in the batch"
                     : NearestKey.Suggest(name, reported);
             yield return new(
@@ -161,7 +161,7 @@ public static class StepCheck
         List<string> names = [.. step.Measure?.Results ?? []];
         if (step.GeneratedImages.Any())
         {
-            names.Add(MetricNames.EnergyDistance);
+            names.AddRange(MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap);
             names.AddRange(RandomLayer.Find(step.Sample!.Graph).Count > 0 ? [MetricNames.Diversity] : []);
         }
 

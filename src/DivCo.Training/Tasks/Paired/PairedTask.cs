@@ -36,7 +36,7 @@ internal sealed class PairedTask : GanTask
     ) =>
         _networks.Generator.Forward(
             Find(state, _networks.Generator.Parameters)!.Constants,
-            input.repeat(latents.shape[0], 1, 1, 1),
+            input.repeat(latents.shape[0] / input.shape[0], 1, 1, 1),
             Device.Upload(latents)
         );
 }

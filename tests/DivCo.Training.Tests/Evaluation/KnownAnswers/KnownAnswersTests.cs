@@ -45,7 +45,7 @@ public sealed class KnownAnswersTests : IDisposable
             Modes.Create(32, 1, Split.Test),
             new()
             {
-                [StepMetrics.EnergyDistance] = "Real Good, Collapsed, Noise",
+                [MetricNames.ImageDistance] = "Real Good, Collapsed, Noise",
                 [StepMetrics.Diversity] = "Noise, Real Good, Collapsed",
                 [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed",
                 [MetricNames.Frechet] = "Real Good, Collapsed, Noise",
@@ -72,7 +72,7 @@ public sealed class KnownAnswersTests : IDisposable
             Fills.Create(32, 1, Split.Test),
             new()
             {
-                [StepMetrics.EnergyDistance] = "Real Good, Collapsed, Identity, Noise",
+                [MetricNames.ImageDistance] = "Real Good Collapsed, Identity, Noise",
                 [StepMetrics.Diversity] = "Noise, Real Good, Collapsed Identity",
                 [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed Identity",
                 [MetricNames.Frechet] = "Real Good Collapsed, Identity, Noise",
@@ -103,11 +103,11 @@ public sealed class KnownAnswersTests : IDisposable
             new ModeDomains(Split.Test, countA, countB),
             new()
             {
-                [StepMetrics.EnergyDistance] = "Real Good, Identity, Collapsed, Noise",
+                [MetricNames.ImageDistance] = "Real Good, Identity Collapsed, Noise",
                 [StepMetrics.Diversity] = "Noise, Real Good, Collapsed Identity",
                 [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed Identity",
-                [MetricNames.Frechet] = "Real Good, Identity, Collapsed, Noise",
-                [MetricNames.Kernel] = "Real Good, Identity, Collapsed, Noise",
+                [MetricNames.Frechet] = "Real Good, Identity Collapsed, Noise",
+                [MetricNames.Kernel] = "Real Good, Identity Collapsed, Noise",
                 [MetricNames.Precision] = "Real Good Collapsed, Identity Noise",
                 // Recall isn't checked here. There are only a few different correct images, so other real images lie outside their neighbourhoods.
                 [MetricNames.Recall] = "Real",
@@ -177,7 +177,7 @@ public sealed class KnownAnswersTests : IDisposable
         var conditions = training is ImageDomains { CountA: var countA }
             ? [.. Enumerable.Range(0, 5), .. Enumerable.Range(countA, 5)]
             : ((GanTask)replica.State.Task).PictureConditions;
-        using var energy = new EnergyDistance(training, conditions, TestContext.Current.CancellationToken);
+        using var judge = new GanJudge(training, test, TestContext.Current.CancellationToken);
         var figures = Groups(orders.Values.First()).SelectMany(group => group).ToDictionary(one => one, Judge);
         Assert.Equal(
             figures[Imitation.Good].Keys.Order().Where(name => !MetricNames.IsError(name)),
@@ -210,7 +210,9 @@ public sealed class KnownAnswersTests : IDisposable
 
             return new Dictionary<string, double>(judged.Metrics)
             {
-                [StepMetrics.EnergyDistance] = energy.Compute(energy.Describe(samples)).Value,
+                [MetricNames.ImageDistance] = judge.Judge(Imitations.For(imitation, training, test)).Metrics[
+                    MetricNames.ImageDistance
+                ],
                 [StepMetrics.Diversity] = Diversity.Compute(samples, conditions.Count, FixedSamples.PerCondition),
                 [StepMetrics.SampleVariance] = Diversity.LeastVariance(
                     samples,

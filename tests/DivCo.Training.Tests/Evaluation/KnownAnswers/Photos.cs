@@ -18,39 +18,32 @@ internal sealed class Photos
         [Read("china.jpg"), Read("flower.jpg")]
     );
 
-    private readonly string _task;
     private readonly int _channels;
     private readonly ImageSize _size;
     private readonly int _count;
 
-    /// <param name="count">Number of training images of each photo.</param>
+    /// <param name="count">Number of images of each photo in each split.</param>
     public Photos(string task, int channels, ImageSize size, int count)
     {
         Assert.SkipUnless(
             Directory.Exists(Folder),
             "needs the photos of Debian's python3-sklearn, which .ci/run installs"
         );
-        (_task, _channels, _size, _count) = (task, channels, size, count);
-        (Training, Conditions) = task switch
-        {
-            Classes => ((Dataset)new Labelled(this), (int[])[0, 1]),
-            Pairs => (new Paired(this), [.. Enumerable.Range(0, 10)]),
-            _ => (new TwoDomains(this), [.. Enumerable.Range(0, 5), .. Enumerable.Range(count, 5)]),
-        };
+        (_channels, _size, _count) = (channels, size, count);
+        (Training, Test) = (Create(first: 0), Create(first: 100_000));
+
+        Dataset Create(int first) =>
+            task switch
+            {
+                Classes => new Labelled(this, first),
+                Pairs => new Paired(this, first),
+                _ => new PairDomains(new Paired(this, first)),
+            };
     }
 
     public Dataset Training { get; }
 
-    /// <summary>The conditions of a checkpoint's samples.</summary>
-    public int[] Conditions { get; }
-
-    /// <summary>Copies an image that a perfect generator could make for a condition, and that isn't a training image.</summary>
-    public void CopyAnswer(int condition, int latent, Span<float> chw)
-    {
-        var place = _task == Pairs ? condition : 100_000 + (1000 * condition) + latent;
-        var photo = _task == Domains ? 1 - (condition / _count) : condition % 2;
-        Copy(photo, place, variant: 1 + latent, chw);
-    }
+    public Dataset Test { get; }
 
     private static (ImageSize, float[]) Read(string name)
     {
@@ -63,12 +56,11 @@ internal sealed class Photos
     private static int Mirror(int position, int length) =>
         Math.Min(position % (2 * length), (2 * length) - 1 - (position % (2 * length)));
 
-    /// <param name="variant">Shifts the window by a few pixels. So the input of a pair doesn't determine the details of its target.</param>
-    private void Copy(int photo, int place, int variant, Span<float> chw)
+    private void Copy(int photo, int place, Span<float> chw)
     {
         var (size, values) = _photos.Value[photo];
-        var (window, shift) = (new Random(Scramble(place)), new Random(Scramble((place * 1000) + variant + 7)));
-        var (top, left) = (window.Next(size.Height) + shift.Next(6), window.Next(size.Width) + shift.Next(6));
+        var window = new Random(Scramble(place));
+        var (top, left) = (window.Next(size.Height), window.Next(size.Width));
         int[] columns = [.. Enumerable.Range(left, _size.Width).Select(x => Mirror(x, size.Width))];
         for (var row = 0; row < _channels * _size.Height; row++)
         {
@@ -85,7 +77,8 @@ internal sealed class Photos
             (int)(new PhiloxStream(1, StreamPurpose.SyntheticData).Bits(0, (uint)seed, 0, 0) >> 33);
     }
 
-    private sealed class Labelled(Photos photos) : LabelledImages("photos", photos._channels, photos._size, sha256: "")
+    private sealed class Labelled(Photos photos, int first)
+        : LabelledImages("photos", photos._channels, photos._size, sha256: "")
     {
         public override int Count => 2 * photos._count;
 
@@ -94,32 +87,29 @@ internal sealed class Photos
         public override int Label(int index) => index % 2;
 
         private protected override void Copy(int index, Augmentation augmentation, Span<float> chw) =>
-            photos.Copy(index % 2, index, variant: 0, chw);
+            photos.Copy(index % 2, first + index, chw);
     }
 
-    private sealed class Paired(Photos photos) : ImagePairs("photos", photos._channels, photos._size, sha256: "")
+    private sealed class Paired(Photos photos, int first)
+        : ImagePairs("photos", photos._channels, photos._size, sha256: "")
     {
         public override int Count => 2 * photos._count;
 
-        public override int InputChannels => 1;
+        public override int InputChannels => Channels;
 
         private protected override void Copy(
             int index,
             Augmentation augmentation,
             Span<float> input,
             Span<float> target
-        ) => photos.Copy(index % 2, index, variant: 0, target);
-    }
-
-    private sealed class TwoDomains(Photos photos) : ImageDomains("photos", photos._channels, photos._size, sha256: "")
-    {
-        public override int CountA => photos._count;
-
-        public override int CountB => photos._count;
-
-        public override IReadOnlyList<string> DomainNames => ["temple", "flower"];
-
-        private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) =>
-            photos.Copy(domain, index, variant: 0, chw);
+        )
+        {
+            // The input shows the target's edges.
+            photos.Copy(index % 2, first + index, target);
+            for (var i = 0; i < input.Length; i++)
+            {
+                input[i] = Math.Min(1, (8 * Math.Abs(target[i] - target[Math.Max(0, i - 1)])) - 1);
+            }
+        }
     }
 }

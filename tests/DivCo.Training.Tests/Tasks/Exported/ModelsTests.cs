@@ -62,6 +62,6 @@ public sealed class ModelsTests : IDisposable
         TestContext.Current.TestOutputHelper!.WriteLine($"{name}: {before} -> {after}");
         Assert.InRange(after, double.MinValue, 0.75 * before);
 
-        static double Distance(TrainingFolder folder) => folder.Written[^1].Metrics[MetricNames.EnergyDistance];
+        static double Distance(TrainingFolder folder) => folder.Written[^1].Metrics[MetricNames.ImageDistance];
     }
 }

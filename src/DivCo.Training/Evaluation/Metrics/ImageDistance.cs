@@ -1,0 +1,175 @@
+using DivCo.Protocol;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Torch;
+using TorchSharp;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Evaluation.Metrics;
+
+/// <summary>
+/// The formulas of the default metric. It's the sum of two gaps: one asks whether images look real, the other whether they fit their conditions. A
+/// gap in fit is 0 at best, and about 1 if the images have nothing to do with their conditions. The sum is NaN if a pixel is NaN.
+/// </summary>
+internal static class ImageDistance
+{
+    /// <summary>Number of generated images.</summary>
+    public const int Samples = 160;
+
+    /// <summary>Fewer held-out images than this don't show how real images vary, so the metric uses training images.</summary>
+    public const int LeastHeldOut = 10;
+
+    private static readonly Scalar _tiny = 1e-12.ToScalar();
+
+    /// <summary>Returns the metric, its error and its parts by their names.</summary>
+    public static Dictionary<string, double> Report(Estimate realism, Estimate fit)
+    {
+        var sum = Add(realism, fit);
+        return new()
+        {
+            [MetricNames.ImageDistance] = sum.Value,
+            [MetricNames.ImageDistanceError] = sum.Error,
+            [MetricNames.RealismGap] = realism.Value,
+            [MetricNames.FitGap] = fit.Value,
+        };
+    }
+
+    /// <summary>Returns the mean of independent estimates.</summary>
+    public static Estimate Average(IReadOnlyList<Estimate> parts) => Divide(parts.Aggregate(Add), parts.Count);
+
+    /// <summary>
+    /// Returns the Frechet distance of the features, divided by the variance of the real ones. Unlike an energy or kernel distance, it grows clearly
+    /// if a generator repeats a few good images. In return, it's above 0 even for other real images.
+    /// </summary>
+    public static Estimate MeasureRealism(ImageDescription[] generated, ImageDescription[] real)
+    {
+        var rows = JoinFeatures(generated);
+        var (fitted, reference) = (Gaussian.Fit(rows), Gaussian.Fit(JoinFeatures(real)));
+        var distance = FrechetDistance.Compute(reference, fitted);
+        var error = double.IsNaN(distance) ? distance : FrechetDistance.ComputeError(reference, fitted, rows);
+
+        // If all real images are equal, there is no variance to divide by.
+        var variance = Enumerable.Range(0, rows.Length).Sum(i => reference.Covariance[i * (rows.Length + 1)]);
+        return Divide(new(distance, error), variance > 1e-9 ? variance : 1);
+
+        // A covariance needs two rows.
+        static FeatureRows JoinFeatures(ImageDescription[] images) =>
+            FeatureRows.Join((images is [var only] ? [only, only] : images).Select(image => image.Features));
+    }
+
+    /// <summary>Returns 1 minus the mean correlation between the layout of each image and that of its target.</summary>
+    public static Estimate MeasureTargetFit(ImageDescription[] generated, ImageDescription[] targets)
+    {
+        using var scope = NewDisposeScope();
+        var correlations = NormaliseLayouts(generated).mul_(NormaliseLayouts(targets)).sum(dim: 1);
+        return Estimate.Average([.. ComputeDevice.Read<double>(correlations).Select(correlation => 1 - correlation)]);
+    }
+
+    /// <summary>Returns how often images would fit each other's labels better. A ridge regression on the real images predicts the labels.</summary>
+    /// <param name="labels">The one-hot class or the attributes of each generated image.</param>
+    /// <param name="realLabels">The same for the real images.</param>
+    public static Estimate MeasureLabelFit(
+        ImageDescription[] generated,
+        float[][] labels,
+        ImageDescription[] real,
+        float[][] realLabels
+    )
+    {
+        using var scope = NewDisposeScope();
+        var known = Centre(real.Select(image => image.Features));
+        var scatter = known.t().mm(known);
+        var diagonal = scatter.diagonal();
+        diagonal.add_(diagonal.mean().clamp_min(_tiny), Layers.One);
+        var weights = linalg.solve(scatter, known.t().mm(Centre(realLabels)));
+        var predicted = Centre(generated.Select(image => image.Features)).mm(weights);
+        return CountSwaps(predicted.mm(Centre(labels).t()), labels);
+    }
+
+    /// <summary>
+    /// Returns how often translations would fit each other's inputs better, by their layouts. It's 0 as soon as the inputs can be recognised, so a
+    /// generator gains nothing by changing them less.
+    /// </summary>
+    public static Estimate MeasureInputFit(ImageDescription[] generated, ImageDescription[] inputs)
+    {
+        using var scope = NewDisposeScope();
+        var correlations = NormaliseLayouts(generated).mm(NormaliseLayouts(inputs).t());
+        return CountSwaps(correlations, Array.ConvertAll(inputs, input => input.Layout));
+    }
+
+    /// <summary>Returns the gap of translations between two domains: up to 1 for losing the input, plus up to 1 for staying in its domain.</summary>
+    /// <param name="generated">The translations into each domain.</param>
+    /// <param name="inputs">Their inputs.</param>
+    /// <param name="real">Real images of each domain.</param>
+    public static Estimate MeasureDomainFit(
+        ImageDescription[][] generated,
+        ImageDescription[][] inputs,
+        ImageDescription[][] real
+    )
+    {
+        var domain = MeasureLabelFit(
+            [.. generated[0], .. generated[1]],
+            Label(generated),
+            [.. real[0], .. real[1]],
+            Label(real)
+        );
+        return Add(Average([.. generated.Zip(inputs, MeasureInputFit)]), Divide(domain, 2));
+
+        static float[][] Label(ImageDescription[][] domains) =>
+            [.. domains.SelectMany((images, number) => images.Select(_ => new float[] { number }))];
+    }
+
+    /// <summary>
+    /// Looks at every two images with different conditions, and returns twice the share of those that would score higher with their conditions
+    /// swapped. Ties count half. Returns 0 if there is only one condition.
+    /// </summary>
+    /// <param name="scores">[images, their conditions].</param>
+    private static Estimate CountSwaps(Tensor scores, float[][] conditions)
+    {
+        const double Rounding = 1e-9;
+        var (values, count) = (ComputeDevice.Read<double>(scores), conditions.Length);
+        if (!Array.TrueForAll(values, double.IsFinite))
+        {
+            return new(double.NaN, double.NaN);
+        }
+
+        if (!FindOthers(0).Any())
+        {
+            return default;
+        }
+
+        // Each pair counts for both of its images, which doubles the error of the mean (Hoeffding, 1948).
+        var mean = Estimate.Average([
+            .. Enumerable.Range(0, count).Select(one => FindOthers(one).Average(other => Compare(one, other))),
+        ]);
+        return mean with { Error = 2 * mean.Error };
+
+        IEnumerable<int> FindOthers(int one) =>
+            Enumerable.Range(0, count).Where(other => !conditions[one].AsSpan().SequenceEqual(conditions[other]));
+
+        double Compare(int one, int other)
+        {
+            var kept = values[(one * count) + one] + values[(other * count) + other];
+            var swapped = values[(one * count) + other] + values[(other * count) + one];
+            return Math.Abs(swapped - kept) < Rounding ? 1 : 1 + Math.Sign(swapped - kept);
+        }
+    }
+
+    /// <summary>Returns the directions in which the layouts differ from their mean, [images, L].</summary>
+    private static Tensor NormaliseLayouts(ImageDescription[] images)
+    {
+        var centred = Centre(images.Select(image => image.Layout));
+        return centred.div_(centred.mul(centred).sum(dim: 1, keepdim: true).clamp_min(_tiny).sqrt());
+    }
+
+    private static Tensor Centre(IEnumerable<float[]> rows)
+    {
+        var joined = FeatureRows.Join(rows);
+        var matrix = RowProducts.Matrix(joined, 0, joined.Count);
+        return matrix - matrix.mean([0]);
+    }
+
+    private static Estimate Add(Estimate one, Estimate other) =>
+        new(one.Value + other.Value, double.Hypot(one.Error, other.Error));
+
+    private static Estimate Divide(Estimate estimate, double divisor) =>
+        new(estimate.Value / divisor, estimate.Error / divisor);
+}
