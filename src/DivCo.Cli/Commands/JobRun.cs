@@ -194,7 +194,7 @@ internal sealed class JobRun(
             {
                 var left = shares.Where((_, rank) => !lost.Contains(rank)).Sum(share => share.Count);
                 terminal.WriteInfo($"{task.Describe()}; devices left: {left}, and a trial needs {needed}");
-                await (left < needed ? stop.CancelAsync() : Task.CompletedTask);
+                if (left < needed) { await stop.CancelAsync(); }
             }
         }
 

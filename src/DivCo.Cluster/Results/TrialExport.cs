@@ -144,7 +144,9 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             await _pictures.Flush(); // after a restart, all pictures are new
         }
 
-        await (_pictures?.Flush() ?? Task.CompletedTask); // repeats a write that failed
+        if (_pictures is not null) {
+await _pictures.Flush(); // repeats a write that failed
+}
     }
 
     /// <summary>Converts a parameter value to a number, string or bool. Null for any other kind.</summary>

@@ -403,16 +403,18 @@ internal sealed class CoordinatorGrain(
                 var next = SweepPlan.Next(known, _onDisk);
                 for (var index = known.Trials.Count; index < next.Trials.Count; index++)
                 {
-                    await (next.Trials[index].Origin is { } origin ? _removal.Keep(origin) : Task.CompletedTask);
+                    if (next.Trials[index].Origin is { } origin) { await _removal.Keep(origin); }
                 }
 
                 await Write(next);
-                await (ended.Count > 0 ? _removal.ReleaseSources(State, ended) : Task.CompletedTask);
+                if (ended.Count > 0) { await _removal.ReleaseSources(State, ended); }
+
                 await Write(await _removal.Delete(State));
             }
 
             UpdateFiles();
-            await (State.IsAtRest() ? _timer.Stop() : Task.CompletedTask);
+            if (State.IsAtRest()) { await _timer.Stop(); }
+
             _isBlocked = false;
         }
         catch (Exception e) when (Obstacle.FromException(e) is { } obstacle)

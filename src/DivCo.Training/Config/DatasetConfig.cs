@@ -61,6 +61,16 @@ public sealed record DatasetConfig
     )]
     public bool Subfolders { get; init; }
 
+    [Setting(
+        "dataset.held_out",
+        "Share of each class's or domain's images that only the metrics see, for an image-folder without a folder of test images.",
+        Min = 0,
+        Max = 0.5,
+        WhenAbsent = 0.0,
+        OtherNames = ["test_size", "val_split", "validation_split", "holdout"]
+    )]
+    public double HeldOut { get; init; }
+
     /// <summary>Null if the folders are the classes.</summary>
     public LabelSource? Labels { get; init; }
 

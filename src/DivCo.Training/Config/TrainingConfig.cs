@@ -253,8 +253,7 @@ public sealed record TrainingConfig
     [Setting(
         "augment",
         "Show the discriminator randomly shifted, recoloured and partly masked images; this helps if you have few images.",
-        WhenAbsent = false,
-        When = nameof(FieldConditions.Classes)
+        WhenAbsent = false
     )]
     public bool Augment { get; init; }
 

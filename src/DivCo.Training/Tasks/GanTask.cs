@@ -85,6 +85,19 @@ internal abstract class GanTask : TrainingTask
             return noise.Tensor;
         });
 
+    /// <summary>Returns the number of a step's batch, counted from the start of the trial.</summary>
+    public int Time(int step, int batch) => checked((step * Config.DiscriminatorUpdates) + batch);
+
+    /// <summary>Returns the changes that discriminators see in a shard's real or generated images in this step.</summary>
+    /// <param name="batch">Number of the batch within the step.</param>
+    public ShardAugmentation DrawAugmentation(int shard, bool real, int batch = 0)
+    {
+        return new(Config.Augment ? Inputs.GetOrCreate((real, shard, batch), Draw) : null);
+
+        Tensor[] Draw(int step) =>
+            new DiscriminatorAugmentation(Config.Seed).Draw(real, Time(step, batch), Latents.FirstOf(shard), Latents.Samples, Dataset.ImageSize);
+    }
+
     /// <summary>Returns a single input of this step, in the type of the task.</summary>
     /// <inheritdoc cref="InputFeed.GetOrCreate" path="/param"/>
     public Tensor DrawInput(object name, Func<int, Tensor> fill) =>

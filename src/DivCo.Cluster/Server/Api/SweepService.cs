@@ -176,7 +176,8 @@ internal sealed class SweepService(
 
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        await (spec is null ? Task.CompletedTask : _sources.SetOrigin(sweep.Id, spec));
+        if (spec is not null) { await _sources.SetOrigin(sweep.Id, spec); }
+
         var (known, _) = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
         request.Spec = spec is null ? null : known;

@@ -156,7 +156,8 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
             request.Name == KnownDataset.ImageFolder
                 ? $"{request.Path}\n{request.Kind}\n{request.Subfolders}\n{request.IsReversed}{request.Labels}"
                 : $"{request.Name}\n{request.ImageSize.Setting}\n{request.Channels}";
-        return FileFor($"{settings}\n{request.Split}");
+        var heldOut = request.HeldOut > 0 ? $"\n{request.HeldOut}" : "";
+return FileFor($"{settings}\n{request.Split}{heldOut}");
     }
 
     private string PixelsFileOf(DatasetRequest request) => FileFor($"{request.Path}\n{PackKey.For(request)}");

@@ -115,17 +115,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         };
     }
 
-    private static int CountTest(FolderTree root, DatasetRequest request)
-    {
-        try
-        {
-            return FolderLayout.Read(root, request with { Split = Split.Test }).Files.Count();
-        }
-        catch (DatasetException)
-        {
-            return 0;
-        }
-    }
+    private static int CountTest(FolderTree root, DatasetRequest request) => FolderLayout.Find(root, request with { Split = Split.Test })?.Files.Count() ?? 0;
 
     /// <param name="domains">The guess if the folders A and B were two domains. Null if there are no such folders.</param>
     private static bool ArePairs(FolderLayout layout, FolderGuess? domains)

@@ -14,6 +14,11 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     /// <exception cref="DatasetException">The folder doesn't fit the task. The message says how to change the folder or the settings.</exception>
     public static FolderLayout Read(FolderTree root, DatasetRequest request)
     {
+        if (request.HeldOut > 0)
+        {
+            return HeldOutImages.Read(root, request);
+        }
+
         var reader = new LayoutReader(root, request);
         return request switch
         {
@@ -22,6 +27,19 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
             { Labels: { } labels } => reader.FindLabelled(labels),
             _ => new(reader.FindClasses()),
         };
+    }
+
+    /// <summary>Like <see cref="Read"/>, but returns null if the folder doesn't fit.</summary>
+    public static FolderLayout? Find(FolderTree root, DatasetRequest request)
+    {
+        try
+        {
+            return Read(root, request);
+        }
+        catch (DatasetException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Null unless <c>dataset.labels</c> decides the labels.</summary>
@@ -98,7 +116,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             return Match(a, b);
         }
 
-        return FindSplit(request.Split) is { } split && split.Images.Any()
+        return FindSplit(request.Split) is { } split && split.Images.Count > 0
             ? CreatePart("pairs", split)
             : throw Missing(
                 $"{root.Path} has no folder {UsualSplitName} with pairs; put files that each hold a pair A|B side by side into it, or folders A and B with the same file names."
@@ -117,7 +135,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     public static bool IsSplit(FolderTree folder) =>
         _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
 
-    private static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Any());
+    private static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Count > 0);
 
     /// <summary>Returns the subfolder with the first of these names that exists, in upper or lower case. Null if there is none.</summary>
     private static FolderTree? FindFolder(FolderTree? parent, params IEnumerable<string> names) =>
@@ -170,7 +188,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
                 .OrderBy(folder => folder.Name, ClassName.Order)
                 .Select(folder => CreatePart(folder.Name, folder)),
         ];
-        return classes.Count == 0 && split.Images.Any() ? [CreatePart(root.Name, split, [.. split.Images])] : classes;
+        return classes.Count == 0 && split.Images.Count > 0 ? [CreatePart(root.Name, split, [.. split.Images])] : classes;
     }
 
     /// <summary>Includes folders that can't be read, so that they are refused instead of skipped.</summary>
@@ -235,7 +253,12 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             );
         }
 
-        List<string> images = [.. folders.SelectMany(one => one.Images).Order(StringComparer.Ordinal)];
+        List<string> images = [.. folders.SelectMany(one => one.Images)];
+        if (folders.Count > 1)
+        {
+            images.Sort(StringComparer.Ordinal);
+        }
+
         if (images.Count > 0)
         {
             return images;

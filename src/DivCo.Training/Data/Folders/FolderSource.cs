@@ -77,6 +77,7 @@ internal sealed class FolderSource : CachedSource
             null => "",
         }
         + (Request.Subfolders ? ", with subfolders" : "")
+        + (Request.HeldOut > 0 ? $", held_out: {Request.HeldOut}" : "")
         + (Request.Labels is null ? "" : $", {Request.Labels}");
 
     public override long Bytes =>
@@ -219,17 +220,7 @@ internal sealed class FolderSource : CachedSource
                 ImageLimits.NamedFiles
             );
 
-    private FolderLayout? FindLayout(Split split)
-    {
-        try
-        {
-            return FolderLayout.Read(_root, Request with { Split = split });
-        }
-        catch (DatasetException)
-        {
-            return null;
-        }
-    }
+    private FolderLayout? FindLayout(Split split) => FolderLayout.Find(_root, Request with { Split = split });
 
     /// <summary>
     /// Returns true if the training images differ in size, ignoring files that aren't images. If inputs and targets are separate files, inputs are

@@ -25,8 +25,8 @@ internal sealed class FolderTree(string path)
     /// <summary>Reason why the folder can't be read. Null if it's readable.</summary>
     public string? Fault => _names.Value.Fault;
 
-    /// <summary>Images directly in the folder.</summary>
-    public IEnumerable<string> Images => Files.Where(FileKinds.IsImage);
+    /// <summary>Images directly in the folder, in ordinal order of their names.</summary>
+    public IReadOnlyList<string> Images => field ??= [.. Files.Where(FileKinds.IsImage)];
 
     /// <summary>Lists this folder and all folders below it. Follows links, but lists each folder only once, because links can form a cycle.</summary>
     public IEnumerable<FolderTree> WithSubfolders()

@@ -103,7 +103,7 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             return new Found(folder.Path, 1, "folder", "that can't be read");
         }
 
-        var images = folder.WithSubfolders().Sum(one => one.Images.Count());
+        var images = folder.WithSubfolders().Sum(one => one.Images.Count);
         if (images == 0)
         {
             return new Found(folder.Path, 1, "folder", "without images");

@@ -22,7 +22,11 @@ internal static class ImageFolder
 
         if (DataPack.IsAt(root))
         {
-            return new DataPack(root, request);
+            return request.HeldOut == 0
+                ? new DataPack(root, request)
+                : throw new DatasetException(
+                    $"dataset.held_out is {request.HeldOut}, but {root} is a pack, which has its own test rows; remove the field, and pass held_out to divco.write_pack."
+                );
         }
 
         return request.Kind != DatasetKind.Tensors

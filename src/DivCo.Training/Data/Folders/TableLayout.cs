@@ -93,7 +93,7 @@ internal static partial class TableLayout
     public static LabelSource? Guess(FolderTree root)
     {
         // A few cells may be equal to the names of images by chance.
-        var least = root.WithSubfolders().Sum(folder => folder.Images.Count()) / 10;
+        var least = root.WithSubfolders().Sum(folder => folder.Images.Count) / 10;
         var (name, table) = FindTables(root)
             .Where(one => one.Table?.Rows.Count >= least || one.Table?.IsEmpty == true)
             .OrderByDescending(one => one.Table!.Columns.Count)

@@ -160,7 +160,7 @@ internal sealed class DataPack : IImageSource
     public FolderReport AddOtherFiles(FolderReport report)
     {
         var unread = Directory.Exists(_root)
-            ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count())
+            ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count)
             : 0;
         return report with
         {

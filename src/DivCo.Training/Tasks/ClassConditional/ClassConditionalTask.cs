@@ -47,9 +47,6 @@ internal sealed class ClassConditionalTask : GanTask
     /// </summary>
     public override Action? Preparation(int shard) => () => TensorsOfLast(shard).Generate();
 
-    /// <summary>Returns the number of a step's batch, counted from the start of the trial.</summary>
-    public int Time(int step, int batch) => checked((step * Config.DiscriminatorUpdates) + batch);
-
     protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
         int condition,

@@ -36,14 +36,16 @@ internal sealed class DiscriminatorUpdate(
     {
         var tensors = shards(shard);
         var images = tensors.Images.detach();
-        var fakes = tensors.Augment(tensors.Rows.DiscriminatorRows(images), Judged);
+        var ofFakes = tensors.DrawAugmentation(real: false);
+var ofReals = tensors.DrawAugmentation(real: true);
+var fakes = ofFakes.Apply(tensors.Rows.DiscriminatorRows(images));
         var reals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
         var (realCall, fakeCall) = (
             tensors.NewCall(StreamPurpose.RealDropout),
             tensors.NewCall(StreamPurpose.FakeDropout)
         );
-        var real = Discriminate(realCall, tensors.Augment(reals, rows => rows, real: true), tensors.Conditions);
-        var fake = Discriminate(fakeCall, fakes, Judged(tensors.Conditions));
+        var real = Discriminate(realCall, ofReals.Apply(reals), ofReals.ApplyToConditions(tensors.Conditions));
+        var fake = Discriminate(fakeCall, fakes, Judged(ofFakes.ApplyToConditions(tensors.Conditions)));
         Tensor?[] sums =
         [
             MultiScaleLoss.Sum(real.Logits, adversarial.Real),

@@ -33,16 +33,8 @@ internal sealed class GeneratorUpdate(GanTask task, ClassConditionalNetworks net
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var output =
-            networks.Encoder is not null && !tensors.Rows.HoldsQueries
-                ? null
-                : networks.Discriminator.Forward(
-                    networks.DiscriminatorParameters.Constants,
-                    tensors.NewCall(StreamPurpose.JudgementDropout),
-                    tensors.Augment(tensors.Images, tensors.Rows.Expand),
-                    tensors.Rows.Expand(tensors.Conditions)
-                );
-        return new ShardOutput(
+        var output = networks.Encoder is null || tensors.Rows.HoldsQueries ? Discriminate(tensors) : null;
+return new ShardOutput(
             tensors.Rows.HoldsQueries ? Statistics(tensors, output!) : null,
             tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(Compared(tensors, output))) : null,
             [.. new[] { tensors.GeneratorStatistics }.OfType<FlatTensors>()]
@@ -58,6 +50,17 @@ internal sealed class GeneratorUpdate(GanTask task, ClassConditionalNetworks net
 
     private static LossTerm TargetTerm(Tensor statistics, double weight) =>
         new("loss_l1", weight, Layers.Mean(statistics[TargetDistance], statistics[TargetDistance + 1]));
+
+    private DiscriminatorOutput Discriminate(ShardTensors tensors)
+    {
+        var augmentation = tensors.DrawAugmentation(real: false);
+        return networks.Discriminator.Forward(
+            networks.DiscriminatorParameters.Constants,
+            tensors.NewCall(StreamPurpose.JudgementDropout),
+            augmentation.Apply(tensors.Images, tensors.Rows),
+            tensors.Rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
+        );
+    }
 
     private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput output)
     {

@@ -66,22 +66,8 @@ internal sealed class ShardTensors : IDisposable
         }
     }
 
-    /// <summary>Returns images as the discriminator sees them, augmented if the trial augments images.</summary>
-    /// <param name="spread">Repeats the values of each sample for all images of that sample: [samples, ...] to [images, ...].</param>
-    /// <param name="real">True for real images, false for generated ones.</param>
-    public Tensor Augment(Tensor images, Func<Tensor, Tensor> spread, bool real = false)
-    {
-        if (!_task.Config.Augment)
-        {
-            return images;
-        }
-
-        var (augmentation, first) = (new DiscriminatorAugmentation(_task.Config.Seed), _task.Latents.FirstOf(_shard));
-        var drawn = _task.Inputs.GetOrCreate((real, _shard, _batch), step =>
-            augmentation.Draw(real, _task.Time(step, _batch), first, Rows.Samples, _task.Dataset.ImageSize)
-        );
-        return DiscriminatorAugmentation.Apply(images, drawn, spread);
-    }
+    /// <inheritdoc cref="GanTask.DrawAugmentation" path="/summary"/>
+    public ShardAugmentation DrawAugmentation(bool real) => _task.DrawAugmentation(_shard, real, _batch);
 
     /// <summary>Creates the statistics buffers and dropout masks for a call of the discriminator.</summary>
     /// <param name="purpose">Distinguishes the call from the shard's other calls.</param>

@@ -13,7 +13,7 @@ namespace DivCo.Training.Tasks.Paired;
 internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardBatch batch) : ContrastiveUpdate(task)
 {
     private const string DiscriminatorLoss = "loss_d";
-    private readonly AdversarialTerms _adversarialTerms = new(networks, task.Adversarial);
+    private readonly AdversarialTerms _adversarialTerms = new(task, networks);
 
     public override string LossName => "loss_g";
 
@@ -36,7 +36,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
             var judged = order.DiscriminatorRows(images.Random);
             var distance = Distance.Sum(images.Encoded ?? order.Queries(images.Random), images.Targets);
             sums.Add(Quantity.TargetDistance, distance, images.Targets.NumberOfElements);
-            _adversarialTerms.Add(images, judged, () => batch.OtherTargets(shard), sums);
+            _adversarialTerms.Add(shard, images, judged, () => batch.OtherTargets(shard), sums);
         }
 
         Tensor? found = null;
@@ -44,10 +44,12 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
             new ShardSamples(images.Codes, order.HoldsQueries ? Code : null, () => (Found(), images.Codes))
         );
         var rows = order.Contrasted > 0 ? Features(images, Found) : null;
-        var statistics =
-            sums.IsEmpty && !Task.Terms.EstimatesLatents ? null
-            : diversity is null ? sums.ToVector(images.Codes)
-            : cat([sums.ToVector(images.Codes), diversity]);
+        Tensor? statistics = null;
+        if (!sums.IsEmpty || Task.Terms.EstimatesLatents)
+        {
+            var own = sums.ToVector(images.Codes);
+            statistics = diversity is null ? own : cat([own, diversity]);
+        }
 
         return new ShardOutput(statistics?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
 

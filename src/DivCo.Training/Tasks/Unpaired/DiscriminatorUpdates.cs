@@ -87,9 +87,7 @@ internal sealed class ImageDiscriminatorUpdate(
         using var latents = (fakes.shape[0] / reals.shape[0]).ToScalar();
         var (real, fake) = DiscriminatorLosses.Sum(
             images => loss.Network.Forward(networks.DiscriminatorParameters.Leaves, images),
-            reals,
-            fakes,
-            adversarial
+            inputs.Augment(shard, reals, real: true), inputs.Augment(shard, fakes, real: false), adversarial
         );
         return real.add(fake.div(latents), Layers.One);
     }

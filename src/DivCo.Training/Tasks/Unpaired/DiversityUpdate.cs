@@ -57,7 +57,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             );
         });
         return new ShardOutput(
-            order.HoldsQueries ? Sums(slice, order, reals, images, latents) : null,
+            order.HoldsQueries ? Sums(shard, order, reals, images, latents) : null,
             order.Contrasted > 0 ? Rows(images, order) : null,
             []
         );
@@ -93,15 +93,15 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
 
     /// <summary>Returns the statistics of a shard that holds queries.</summary>
     /// <param name="images">The generated images of both domains, which share the latents.</param>
-    private Tensor Sums(int slice, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
+    private Tensor Sums(int shard, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
     {
         var back =
             Config.Unpaired!.Reconstruction == Reconstruction.Cycle
-                ? Reconstruct(slice, order, reals, images)
+                ? Reconstruct(inputs.SliceOf(shard), order, reals, images)
                 : Layers.Number(latents, 0);
         var judged = Layers.Add(
-            AdversarialLossSum(Domain.A, images[0], order),
-            AdversarialLossSum(Domain.B, images[1], order)
+            AdversarialLossSum(shard, Domain.A, images[0], order),
+            AdversarialLossSum(shard, Domain.B, images[1], order)
         );
         var sums = stack([Layers.Number(latents, inputs.Samples), judged, back]);
         return Task.Terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
@@ -120,7 +120,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     /// Returns the sum of the generator's adversarial losses on the images of the queries and of the second codes. If discriminators don't see
     /// second codes, the first negatives take their place, as in DivCo's released code. They are random latents too.
     /// </summary>
-    private Tensor AdversarialLossSum(Domain domain, Tensor images, LatentRows order)
+    private Tensor AdversarialLossSum(int shard, Domain domain, Tensor images, LatentRows order)
     {
         var rows =
             order.Second != SecondCode.Judged && order.Contrasted > 0
@@ -128,7 +128,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
                 : order.DiscriminatorRows(images);
         var maps = networks
             .Discriminators.Random[(int)domain]
-            .Forward(networks.DiscriminatorParameters.Constants, rows);
+            .Forward(networks.DiscriminatorParameters.Constants, inputs.Augment(shard, rows, real: false));
         return MultiScaleLoss.Sum(maps, Task.Adversarial.Generator);
     }
 

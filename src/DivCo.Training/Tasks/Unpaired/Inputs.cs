@@ -143,6 +143,9 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
 
     public int SliceOf(int shard) => task.Grid.SliceOf(shard);
 
+    /// <summary>Returns a shard's real or generated images as the discriminators see them.</summary>
+    public Tensor Augment(int shard, Tensor images, bool real) => task.DrawAugmentation(shard, real).Apply(images);
+
     /// <summary>
     /// Returns the queries of a shard, followed by the second codes if discriminators judge them. Only valid for shards that hold queries.
     /// </summary>

@@ -36,7 +36,7 @@ internal sealed class TranslationUpdate(
     public override ShardOutput Forward(int shard)
     {
         var pass = passes(shard);
-        var (a, b) = (OfDomain(Domain.A, pass[Domain.A]), OfDomain(Domain.B, pass[Domain.B]));
+        var (a, b) = (OfDomain(shard, Domain.A, pass[Domain.A]), OfDomain(shard, Domain.B, pass[Domain.B]));
         return new ShardOutput(cat([Layers.Add(a, b), Layers.Number(a, inputs.Samples).view(1)]), Rows: null, []);
     }
 
@@ -59,10 +59,10 @@ internal sealed class TranslationUpdate(
     /// Returns the sums over a domain's samples, in the order of the constants from <see cref="Adversarial"/> to <see cref="Kl"/>. Absolute
     /// differences and squares are averaged over the elements of a sample.
     /// </summary>
-    private Tensor OfDomain(Domain domain, DomainImages pass)
+    private Tensor OfDomain(int shard, Domain domain, DomainImages pass)
     {
         var discriminator = networks.Discriminators.Encoded[(int)domain];
-        var maps = discriminator.Forward(networks.DiscriminatorParameters.Constants, pass.Translated);
+        var maps = discriminator.Forward(networks.DiscriminatorParameters.Constants, inputs.Augment(shard, pass.Translated, real: false));
         var content = networks.ContentDiscriminator.Forward(
             networks.ContentDiscriminatorParameters!.Constants,
             pass.Content

@@ -2,7 +2,7 @@ using DivCo.Protocol;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Tasks.ClassConditional;
+namespace DivCo.Training.Tasks;
 
 /// <summary>
 /// Differentiable augmentation (Zhao et al., NeurIPS 2020). The discriminator never sees an original image, real or generated. It sees a shifted copy
@@ -51,18 +51,25 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     /// <param name="spread">Copies random values to all images that belong to the same sample of the batch: [samples, ...] to [rows, ...].</param>
     public static Tensor Apply(Tensor images, Tensor[] drawn, Func<Tensor, Tensor> spread)
     {
-        var changes = Array.ConvertAll(drawn, tensor => spread(tensor));
-        var (brightness, saturation, contrast) = (changes[0], changes[1], changes[2]);
-        var (rows, columns, masks) = (changes[3], changes[4], changes[5]);
-
-        // Change brightness, saturation and contrast. Then multiply by 0/1 matrices to shift the image, and by the mask to cut out the rectangle.
+        var brightness = spread(drawn[0]);
+        var saturation = spread(drawn[1]);
+        var contrast = spread(drawn[2]);
         var x = Layers.Add(images, brightness);
         var grey = x.mean([1], keepdim: true);
         x = Layers.Add((x - grey) * saturation, grey);
         var mean = x.mean([1, 2, 3], keepdim: true);
         x = Layers.Add((x - mean) * contrast, mean);
-        x = rows.matmul(x).matmul(columns.transpose(2, 3));
-        return x * masks;
+        return Move(x, drawn, spread);
+    }
+
+    /// <summary>Shifts images with 0/1 matrices, and cuts out the rectangle. Keeps their colours.</summary>
+    /// <inheritdoc cref="Apply" path="/param"/>
+    public static Tensor Move(Tensor images, Tensor[] drawn, Func<Tensor, Tensor> spread)
+    {
+        var rows = spread(drawn[3]);
+        var columns = spread(drawn[4]);
+        var masks = spread(drawn[5]);
+        return rows.matmul(images).matmul(columns.transpose(2, 3)) * masks;
     }
 
     /// <summary>Fills a matrix that shifts an image along one axis, by at most an eighth of its size. Pixels from outside the image are 0.</summary>

@@ -1,0 +1,57 @@
+using System.IO.Hashing;
+using System.Text;
+
+namespace DivCo.Training.Data.Folders;
+
+/// <summary>
+/// The split of <c>dataset.held_out</c>. Each class or domain gives that share of its images, rounded down, so it always keeps one for training.
+/// A hash of their names chooses the images. So if a user adds images, nearly all others stay on their side.
+/// </summary>
+internal static class HeldOutImages
+{
+    /// <summary>Returns the training or the test images of a folder without a test folder.</summary>
+    /// <exception cref="DatasetException">The folder doesn't fit the task, has its own test images, or has too few images to give any.</exception>
+    public static FolderLayout Read(FolderTree root, DatasetRequest request)
+    {
+        var whole = request with { HeldOut = 0, Split = Split.Train };
+        var all = FolderLayout.Read(root, whole);
+        if (FolderLayout.Find(root, whole with { Split = Split.Test }) is not null)
+        {
+            throw new DatasetException(
+                $"dataset.held_out is {request.HeldOut}, but {root.Path} already has test images; remove the field to use them."
+            );
+        }
+
+        var parts = all.Parts.Select(part => Select(root, part, request)).Where(part => part.Files.Count > 0).ToList();
+        var needed = request.Kind == DatasetKind.ImageDomains ? 2 : 1;
+        if (parts.Count < needed)
+        {
+            throw new DatasetException(
+                $"dataset.held_out: {request.HeldOut} of a class or domain of {root.Path} is less than one image; raise it, or add images."
+            )
+            {
+                IsWithoutTestImages = true,
+            };
+        }
+
+        if (all.Labels is null)
+        {
+            return new(parts);
+        }
+
+        var paths = parts.SelectMany(part => part.Files).Select(file => file.Path).Order(StringComparer.Ordinal);
+        var layout = TableLayout.Read(root, request.Labels!, [.. paths], all.Parts[0].Place);
+        return layout with { Labels = layout.Labels! with { Seen = all.Labels.Seen, LeftOut = all.Labels.LeftOut } };
+    }
+
+    private static FolderPart Select(FolderTree root, FolderPart part, DatasetRequest request)
+    {
+        // In binary, 0.29 times 100 would be less than 29.
+        var count = (int)((decimal)request.HeldOut * part.Files.Count);
+        var heldOut = part.Files.OrderBy(HashName).Take(count).ToHashSet();
+        var isTest = request.Split == Split.Test;
+        return part with { Files = [.. part.Files.Where(file => heldOut.Contains(file) == isTest)] };
+
+        ulong HashName(ImageFile file) => XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(file.Path[root.Path.Length..]));
+    }
+}
