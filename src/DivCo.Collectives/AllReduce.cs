@@ -157,9 +157,7 @@ internal sealed class AllReduce<T>(
     private Payload Add(Payload left, Payload right)
     {
         var sum =
-            left.IsWritable ? left
-            : right.IsWritable ? right
-            : Payload.Rent(left.Length);
+            (left.IsWritable, right.IsWritable) switch { (true, _) => left, (_, true) => right, _ => Payload.Rent(left.Length) };
         using var readingLeft = BeginReading(left);
         using var readingRight = BeginReading(right);
         TensorPrimitives.Add<T>(left.As<T>(), right.As<T>(), sum.As<T>());

@@ -63,16 +63,13 @@ internal static class Display
         };
 
     /// <summary>Name of the program, for commands that the user can copy: <c>divco</c> if its folder is in PATH, otherwise its path.</summary>
-    public static string Program =>
-        Environment.ProcessPath is { } here
-        && System.IO.Path.GetFileName(here) == "divco"
-        && !(Environment.GetEnvironmentVariable("PATH") ?? "")
-            .Split(System.IO.Path.PathSeparator)
-            .Contains(System.IO.Path.GetDirectoryName(here))
-            ? FormatPath(here) is var path && path.Contains('/', StringComparison.Ordinal)
-                ? path
-                : $"./{path}"
-            : "divco";
+    public static string Program { get {
+var here = Environment.ProcessPath ?? "";
+var folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(System.IO.Path.PathSeparator);
+if (System.IO.Path.GetFileName(here) != "divco" || folders.Contains(System.IO.Path.GetDirectoryName(here))) { return "divco"; }
+
+var path = FormatPath(here);
+return path.Contains('/', StringComparison.Ordinal) ? path : $"./{path}"; } }
 
     /// <summary>Returns false if the paths in a sweep's status only make sense on its servers.</summary>
     public static bool IsOnThisMachine(this Sweep sweep) =>

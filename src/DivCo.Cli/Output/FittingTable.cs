@@ -49,10 +49,9 @@ internal static class FittingTable
             // Hide columns whose cells are all empty.
             var longest = rows.Select(row => columns[i].Read(row).Text.Length).DefaultIfEmpty().Max();
             var wanted = rows.Count == 0 || longest > 0 ? Math.Max(columns[i].Heading.Length, longest) : 0;
-            var taken =
-                wanted + Around <= left ? wanted
-                : columns[i].IsText && left - Around >= LeastText ? left - Around
-                : 0;
+            var room = left - Around;
+var isShown = wanted <= room || (columns[i].IsText && room >= LeastText);
+var taken = isShown ? Math.Min(wanted, room) : 0;
             widths[i] = taken;
             left -= taken > 0 ? taken + Around : 0;
         }

@@ -71,7 +71,5 @@ internal sealed record SweepCost(
 
     /// <summary>Returns the number of steps of a trial. If the search chooses that number, returns its mean.</summary>
     private static double Steps(SweepSpec spec) =>
-        !spec.Parameters.TryGetValue("steps", out var searched) ? spec.Trial.Steps
-        : searched.Values.Count > 0 ? searched.Values.Average(value => value.NumberValue)
-        : (searched.Min + searched.Max) / 2;
+        spec.Parameters.GetValueOrDefault("steps") switch { null => spec.Trial.Steps, { Values.Count: > 0 } list => list.Values.Average(value => value.NumberValue), var range => (range.Min + range.Max) / 2 };
 }

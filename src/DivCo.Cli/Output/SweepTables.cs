@@ -41,9 +41,7 @@ internal static class SweepTables
         var room = Math.Max(3, height - LinesAround - reasons.Count);
         var shown = sweep
             .Status.Trials.OrderBy(trial =>
-                trial.State is State.Running or State.Stopping ? 0
-                : trial.Id == sweep.Status.Best ? 1
-                : 2
+                trial.State switch { State.Running or State.Stopping => 0, _ when trial.Id == sweep.Status.Best => 1, _ => 2 }
             )
             .Take(room)
             .ToList();

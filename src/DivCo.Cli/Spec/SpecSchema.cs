@@ -120,9 +120,7 @@ internal static class SpecSchema
             {
                 var help = _fields[$"{SweepFields.Parameter}.{field.Name}"];
                 var schema =
-                    field.IsRepeated ? new JsonObject { ["type"] = "array", ["items"] = BuildValues(row.Rule, type) }
-                    : help.Rule is FieldRule.Other ? BuildValues(row.Rule, type)
-                    : BuildValues(help.Rule, field.FieldType);
+                    help.Rule switch { _ when field.IsRepeated => new JsonObject { ["type"] = "array", ["items"] = BuildValues(row.Rule, type) }, FieldRule.Other => BuildValues(row.Rule, type), _ => BuildValues(help.Rule, field.FieldType) };
                 schema["description"] = help.Help;
                 properties[field.Name] = schema;
             }

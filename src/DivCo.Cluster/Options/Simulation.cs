@@ -38,9 +38,7 @@ internal sealed record Simulation(TimeSpan Step)
     private static double? Milliseconds(string text)
     {
         var (digits, scale) =
-            text.EndsWith("ms", StringComparison.Ordinal) ? (text[..^2], 1)
-            : text.EndsWith('s') ? (text[..^1], 1000)
-            : ("", 0);
+            text switch { [.. var number, 'm', 's'] => (number, 1), [.. var number, 's'] => (number, 1000), _ => ("", 0) };
         return
             double.TryParse(digits, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value)
             && value * scale is >= 0.01 and <= 600_000

@@ -103,9 +103,7 @@ internal static class OptunaJournal
                         ["high"] = isInteger ? (long)space.Max : space.Max,
                         ["log"] = space.Distribution.Contains("log", StringComparison.Ordinal),
                         ["step"] =
-                            space.HasStep ? space.Step
-                            : isInteger ? 1
-                            : null,
+                            space switch { { HasStep: true } => space.Step, _ when isInteger => 1, _ => (double?)null },
                     }
                 ),
                 value.NumberValue

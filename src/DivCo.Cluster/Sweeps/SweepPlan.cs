@@ -354,8 +354,9 @@ internal static class SweepPlan
                 [.. metrics.Select(metric => proposal.Metrics[metric.Name])]
             ))
             .ToList();
-        return news.Count == 0 ? known
-            : spec.EarlyTerminate is null ? [news[^1]]
+        if (news.Count == 0) { return known; }
+
+return spec.EarlyTerminate is null ? [news[^1]]
             : [.. known, .. news];
     }
 
@@ -367,10 +368,8 @@ internal static class SweepPlan
         var succeeded = state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded);
         if (state.StopReason is not null)
         {
-            var phase =
-                HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed
-                : TimeLimits.IsOver(state) ? SweepPhase.Succeeded
-                : SweepPhase.Stopped;
+            var unlessFailed = TimeLimits.IsOver(state) ? SweepPhase.Succeeded : SweepPhase.Stopped;
+var phase = HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed : unlessFailed;
             return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }
 

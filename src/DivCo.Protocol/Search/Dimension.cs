@@ -26,9 +26,7 @@ public sealed class Dimension
         }
 
         _step =
-            parameter.HasStep ? parameter.Step
-            : parameter.Distribution == Distributions.IntUniform ? 1
-            : 0;
+            parameter switch { { HasStep: true } => parameter.Step, { Distribution: Distributions.IntUniform } => 1, _ => 0 };
         Steps =
             _step > 0
                 ? (long)
@@ -47,10 +45,7 @@ public sealed class Dimension
 
     /// <summary>Number of different values that can be drawn. <see cref="long.MaxValue"/> if the parameter can be any number in a range.</summary>
     public long Count =>
-        Categories > 0 ? Categories
-        : Steps > 0 ? Steps
-        : _parameter.Distribution == Distributions.IntLogUniform ? (long)(_parameter.Max - _parameter.Min) + 1
-        : long.MaxValue;
+        this switch { { Categories: > 0 } => Categories, { Steps: > 0 } => Steps, { Parameter.Distribution: Distributions.IntLogUniform } => (long)(_parameter.Max - _parameter.Min) + 1, _ => long.MaxValue };
 
     internal ParameterSpec Parameter => _parameter;
 
@@ -74,9 +69,7 @@ public sealed class Dimension
 
     /// <summary>Returns one of the possible values by its index, from 0 to <see cref="Count"/> - 1.</summary>
     internal Value ValueOf(long number) =>
-        Categories > 0 ? _parameter.Values[(int)number]
-        : Steps > 0 ? ValueAt((number + 0.5) / Steps)
-        : Value.ForNumber(_parameter.Min + number);
+        this switch { { Categories: > 0 } => _parameter.Values[(int)number], { Steps: > 0 } => ValueAt((number + 0.5) / Steps), _ => Value.ForNumber(_parameter.Min + number) };
 
     /// <summary>Returns the coordinate of a value. Null if the search can't draw the value.</summary>
     public double? CoordinateOf(Value value)

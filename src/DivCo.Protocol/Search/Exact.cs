@@ -43,9 +43,7 @@ public static class Exact
     {
         if (!(x > 0) || double.IsInfinity(x))
         {
-            return x == 0 ? double.NegativeInfinity
-                : x > 0 ? x
-                : double.NaN;
+            return x switch { 0 => double.NegativeInfinity, > 0 => x, _ => double.NaN };
         }
 
         // x = m 2^k with m in [√½, √2). The loop sums the series of ln m in (m - 1) / (m + 1).

@@ -171,10 +171,7 @@ internal sealed class GaussianProcess
             square +=
                 _rates[j]
                 * (
-                    _layout.IsCategory[j]
-                        ? distance == 0
-                            ? 0
-                            : 1
+                    _layout.IsCategory[j] && distance != 0 ? 1
                         : distance * distance
                 );
         }
@@ -198,10 +195,8 @@ internal sealed class GaussianProcess
             var coordinates = new double[IsCategory.Length];
             for (var j = 0; j < coordinates.Length; j++)
             {
-                coordinates[j] =
-                    point.Uses(j) ? point.Coordinates[j]
-                    : IsCategory[j] ? -1
-                    : 0.5;
+                var unused = IsCategory[j] ? -1 : 0.5;
+coordinates[j] = point.Uses(j) ? point.Coordinates[j] : unused;
             }
 
             return coordinates;

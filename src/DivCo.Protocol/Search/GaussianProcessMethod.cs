@@ -112,9 +112,7 @@ internal sealed class GaussianProcessMethod : ISearchMethod
                         double.IsNaN(centre[j])
                         || (space.Dimensions[j].Categories > 0 && draws.Uniform(number++) < 2 * deviation);
                     coordinates[j] =
-                        isFree ? space.Dimensions[j].CoordinateFrom(draws.Uniform(number++))
-                        : space.Dimensions[j].Categories > 0 ? centre[j]
-                        : Math.Clamp(centre[j] + (deviation * draws.Normal(number++)), 0, 1);
+                        space.Dimensions[j] switch { var dimension when isFree => dimension.CoordinateFrom(draws.Uniform(number++)), { Categories: > 0 } => centre[j], _ => Math.Clamp(centre[j] + (deviation * draws.Normal(number++)), 0, 1) };
                 }
 
                 Try(coordinates);

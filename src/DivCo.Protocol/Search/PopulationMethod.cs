@@ -29,9 +29,7 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
         {
             var (resample, draw) = (draws.Uniform(number++) < ResampleProbability, draws.Uniform(number++));
             coordinates[j] =
-                resample || !chosen.Point.Uses(j) ? space.Dimensions[j].CoordinateFrom(draw)
-                : space.Dimensions[j].Categories > 0 ? chosen.Point.Coordinates[j]
-                : Perturb(chosen.Point.Coordinates[j], draw);
+                space.Dimensions[j] switch { var dimension when resample || !chosen.Point.Uses(j) => dimension.CoordinateFrom(draw), { Categories: > 0 } => chosen.Point.Coordinates[j], _ => Perturb(chosen.Point.Coordinates[j], draw) };
         }
 
         return new Proposal(

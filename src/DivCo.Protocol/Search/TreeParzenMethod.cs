@@ -93,10 +93,8 @@ internal sealed class ParzenMixture
         for (var i = 0; i < count; i++)
         {
             var rising = count - Newest;
-            _weights[i] =
-                i >= rising ? 1
-                : rising == 1 ? 1.0 / count
-                : (1.0 / count) + ((1 - (1.0 / count)) * i / (rising - 1));
+            var rise = rising > 1 ? (1 - (1.0 / count)) * i / (rising - 1) : 0;
+_weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
         }
 
         _weights[count] = 1;
@@ -193,9 +191,7 @@ internal sealed class ParzenMixture
                 if (_space.Dimensions[j].Categories is > 0 and var categories)
                 {
                     factor *=
-                        double.IsNaN(centre) ? 1.0 / categories
-                        : coordinate == centre ? OwnShare(categories)
-                        : (1 - OwnShare(categories)) / (categories - 1);
+                        centre switch { double.NaN => 1.0 / categories, _ when coordinate == centre => OwnShare(categories), _ => (1 - OwnShare(categories)) / (categories - 1) };
                 }
                 else if (!double.IsNaN(centre))
                 {

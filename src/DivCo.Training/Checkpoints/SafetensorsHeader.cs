@@ -92,11 +92,7 @@ internal static class SafetensorsHeader
 
     /// <summary>Returns the reason why a tensor can't have this name. Null if it can. Valid names need no escaping in JSON.</summary>
     public static string? FindNameError(string name) =>
-        name.Length is 0 or > MaxNameLength ? $"has {name.Length} characters; allowed: 1 to {MaxNameLength}"
-        : name == "__metadata__" ? "is reserved by the format"
-        : name.Any(c => c is < ' ' or > '~' or '"' or '\\')
-            ? "has a character that is not printable ASCII, or is \" or \\"
-        : null;
+        name switch { { Length: 0 or > MaxNameLength } => $"has {name.Length} characters; allowed: 1 to {MaxNameLength}", "__metadata__" => "is reserved by the format", _ when name.Any(c => c is < ' ' or > '~' or '"' or '\\') => "has a character that is not printable ASCII, or is \" or \\", _ => null };
 
     /// <summary>Returns the number of elements of <paramref name="shape"/>. Null if an array can't have this shape.</summary>
     public static int? LengthOf(IReadOnlyList<long> shape)

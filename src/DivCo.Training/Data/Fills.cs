@@ -125,9 +125,7 @@ internal sealed record FillsFigure(byte[] Parts, int Grey)
         {
             var (x, y) = ((i % size) - left, (i / size) - top);
             parts[i] =
-                !Covers(x, y) ? Outside
-                : Covers(x - 1, y) && Covers(x + 1, y) && Covers(x, y - 1) && Covers(x, y + 1) ? Inside
-                : Outline;
+                Covers(x, y) switch { false => Outside, true when Covers(x - 1, y) && Covers(x + 1, y) && Covers(x, y - 1) && Covers(x, y + 1) => Inside, true => Outline };
         }
 
         return new FillsFigure(parts, Below(5, greys));

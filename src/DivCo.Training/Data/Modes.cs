@@ -19,8 +19,7 @@ public sealed class Modes : LabelledImages
     private const double NoiseAmplitude = 0.1; // each pixel gets its own uniform noise of -0.1 to 0.1; the result is clipped to [-1, 1]
     private const int NoiseBlock = 256; // pixels whose noise is drawn in one call
     private const int ImagesPerMode = 256; // in the training split; the test split has half as many
-    private const int MinSize = 32;
-    private const int MaxSize = 256;
+    
 
     // A fixed seed: every trial gets the same images.
     private static readonly PhiloxStream _noise = new(seed: 0, StreamPurpose.SyntheticData);
@@ -63,16 +62,7 @@ public sealed class Modes : LabelledImages
 
     /// <summary>Creates the training or test images.</summary>
     /// <exception cref="DatasetException">The data set doesn't exist in this image size or number of channels.</exception>
-    public static Modes Create(ImageSize imageSize, int channels, Split split = Split.Train) =>
-        imageSize.Height is < MinSize or > MaxSize || imageSize.Width != imageSize.Height
-            ? throw new DatasetException(
-                $"model.image_size is {imageSize.Setting}; allowed for {DatasetName}: squares of {MinSize} to {MaxSize}. Set model.image_size: {MinSize}."
-            )
-        : channels is not (1 or 3)
-            ? throw new DatasetException(
-                $"model.channels is {channels}; allowed for {DatasetName}: 1, 3. Set model.channels: 1."
-            )
-        : new Modes(imageSize, channels, split);
+    public static Modes Create(ImageSize imageSize, int channels, Split split = Split.Train) => DatasetRules.FindModesError(imageSize, channels) is var (field, error) ? throw new DatasetException($"{field}: {error}.") : new Modes(imageSize, channels, split);
 
     /// <inheritdoc/>
     public override int Label(int index)

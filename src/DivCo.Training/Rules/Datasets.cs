@@ -117,7 +117,8 @@ internal static class DatasetRules
             CheckForm(space, "model.image_size", form => (form.Size.Setting, form.WhySize)),
             CheckForm(space, "model.channels", form => ($"{form.Channels}", form.WhyChannels)),
             CheckForm(space, "model.input_channels", form => ($"{form.Channels}", form.WhyChannels)),
-            CheckPath(space),
+            CheckModes(space),
+CheckPath(space),
             CheckUse(space, "dataset.path", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.load_size", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.flip", set => set.IsMirrored),
@@ -175,6 +176,26 @@ CheckUse(space, "dataset.range", set => set.Name == KnownDataset.ImageFolder),
             let value = given is Value size ? ImageSize.Of(size).Setting : $"{given}"
             where value != need.Only
             select new Violation(space.FieldOf(path), $"{value} does not fit {set.Name}: {need.Why}; use {need.Only}")
+        ).FirstOrDefault();
+
+    /// <summary>Returns why the data set <c>modes</c> doesn't exist in this form. Null if it does.</summary>
+    public static (string Field, string Error)? FindModesError(ImageSize size, int channels)
+    {
+        if (size.Height is < 32 or > 256 || size.Width != size.Height)
+        {
+            return ("model.image_size", $"{size.Setting} does not fit modes; use a square of 32 to 256");
+        }
+
+        return channels is 1 or 3 ? null : ("model.channels", $"{channels} does not fit modes; use 1 or 3");
+    }
+
+    private static Violation? CheckModes(FieldValues space) =>
+        (
+            from trial in space.Corners
+            where trial.Dataset.Name == "modes" && !TrialRules.Check(new SweepSpec { Trial = trial }).Any()
+            let error = FindModesError(ImageSize.Of(trial.Model.ImageSize), trial.Model.Channels)
+            where error is not null
+            select new Violation(space.FieldOf(error.Value.Field), error.Value.Error)
         ).FirstOrDefault();
 
     private static Violation? CheckPath(FieldValues space) =>

@@ -340,11 +340,7 @@ internal readonly struct HostTensor<T>(params ReadOnlySpan<long> shape)
     where T : unmanaged
 {
     public Tensor Tensor { get; } =
-        empty(
-            shape,
-            typeof(T) == typeof(float) ? ScalarType.Float32
-                : typeof(T) == typeof(double) ? ScalarType.Float64
-                : ScalarType.Int64,
+        empty(shape, default(T) switch { float => ScalarType.Float32, double => ScalarType.Float64, _ => ScalarType.Int64 },
             new Device(DeviceType.CPU, -1)
         );
 

@@ -253,9 +253,7 @@ internal static class TrialSearch
         return new SearchResults(state.Spec!.Seed, state.Trials.Count, finished, running)
         {
             Sign =
-                state.Spec.Metrics.Count > 0 ? 0
-                : state.Spec.Metric.Goal == SweepSpecRules.Maximize ? -1
-                : 1,
+                state.Spec switch { { Metrics.Count: > 0 } => 0, { Metric.Goal: SweepSpecRules.Maximize } => -1, _ => 1 },
         };
     }
 

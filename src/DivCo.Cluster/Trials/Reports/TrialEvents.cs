@@ -51,10 +51,8 @@ internal static class TrialEvents
                 .FirstOrDefault(one => one.Workers > 0)
                 ?.Workers
                 ?? 0;
-            Add(
-                last == 0 ? "started"
-                    : workers > last ? "worker_joined"
-                    : "worker_lost",
+            var change = workers > last ? "worker_joined" : "worker_lost";
+Add(last == 0 ? "started" : change,
                 step,
                 after.Quorum.Reason,
                 workers

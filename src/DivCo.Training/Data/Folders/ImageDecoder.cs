@@ -106,8 +106,9 @@ internal static class ImageDecoder
     public static (int Width, int Height)? SizeOf(string path)
     {
         using var codec = SKCodec.Create(path);
-        return codec is null ? null
-            : IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
+        if (codec is null) { return null; }
+
+return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
             : (codec.Info.Width, codec.Info.Height);
     }
 

@@ -51,14 +51,10 @@ internal sealed class ExportedArchive
             .ToArray();
         if (model.Length != 1)
         {
-            throw new ExportedNetworkException(
-                model.Length > 1 ? $"it holds {model.Length} networks; save each to a separate file"
-                : _entries.Keys.Any(name => name.EndsWith("data.pkl", StringComparison.Ordinal))
-                    ? $"it was written by torch.save or torch.jit.save, not by torch.export.save; {Remedy}"
-                : _entries.ContainsKey("serialized_exported_program.json")
-                || zip.Entries.Any(entry => entry.FullName == "serialized_exported_program.json")
-                    ? $"it was exported by an older version of PyTorch; {Remedy}"
-                : $"it is a ZIP archive without an exported network; {Remedy}"
+            const string OldProgram = "serialized_exported_program.json";
+var isPickle = _entries.Keys.Any(name => name.EndsWith("data.pkl", StringComparison.Ordinal));
+var isOld = _entries.ContainsKey(OldProgram) || zip.Entries.Any(entry => entry.FullName == OldProgram);
+throw new ExportedNetworkException(model.Length switch { > 1 => $"it holds {model.Length} networks; save each to a separate file", _ when isPickle => $"it was written by torch.save or torch.jit.save, not by torch.export.save; {Remedy}", _ when isOld => $"it was exported by an older version of PyTorch; {Remedy}", _ => $"it is a ZIP archive without an exported network; {Remedy}" }
             );
         }
 
