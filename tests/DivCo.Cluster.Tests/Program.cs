@@ -1,5 +1,4 @@
 using DivCo.Cluster.Tests;
-using DivCo.Cluster.Tests.Server;
 using Xunit.MicrosoftTestingPlatform;
 using Xunit.Runner.InProc.SystemConsole;
 

@@ -17,7 +17,7 @@ public sealed class AllReduceTests
             var expected = NaiveTree.Sum(leaves)!.Bits();
             for (var size = 1; size <= shards + 1; size++)
             {
-                Assert.All(Ranks.RunLocally(size, c => c.AllReduce(new Operation(0, 0), leaves, Length)), r =>
+                Assert.All(Ranks.Run(size, c => c.AllReduce(new Operation(0, 0), leaves, Length)), r =>
                     Assert.Equal(expected, r.Bits())
                 );
             }
@@ -37,7 +37,7 @@ public sealed class AllReduceTests
         var expected = NaiveTree.Sum(leaves)!.Bits();
         foreach (var size in (int[])[1, 2, 3, 5])
         {
-            Assert.All(Ranks.RunLocally(size, c => c.AllReduce(new Operation(0, 0), leaves, length)), r =>
+            Assert.All(Ranks.Run(size, c => c.AllReduce(new Operation(0, 0), leaves, length)), r =>
                 Assert.Equal(expected, r.Bits())
             );
         }
@@ -49,7 +49,7 @@ public sealed class AllReduceTests
         float[]?[] leaves = [null, [-0.0f], null, null, [-0.0f], null];
         for (var size = 1; size <= 6; size++)
         {
-            Assert.All(Ranks.RunLocally(size, c => c.AllReduce(new Operation(0, 0), leaves, 1)), r =>
+            Assert.All(Ranks.Run(size, c => c.AllReduce(new Operation(0, 0), leaves, 1)), r =>
                 Assert.Equal(BitConverter.SingleToInt32Bits(-0.0f), BitConverter.SingleToInt32Bits(r[0]))
             );
         }
@@ -93,7 +93,7 @@ public sealed class AllReduceTests
     [Fact]
     public void Doubles_are_summed_as_doubles()
     {
-        var results = Ranks.RunLocally(2, communicator =>
+        var results = Ranks.Run(2, communicator =>
         {
             double[] own = [communicator.Rank == 0 ? 1e17 : 3.0];
             var sum = new double[1];
@@ -109,7 +109,7 @@ public sealed class AllReduceTests
         const int Length = 2000;
         var leaves = Leaves.Draw(7, Length, seed: 1);
         var expected = NaiveTree.Sum(leaves)!.Bits();
-        var wrong = Ranks.RunLocally(3, communicator =>
+        var wrong = Ranks.Run(3, communicator =>
             Enumerable
                 .Range(0, 100)
                 .Count(i =>
@@ -124,7 +124,7 @@ public sealed class AllReduceTests
     {
         // No rank leaves before all have failed. Otherwise, a slow rank could notice the lost peer first.
         using var failed = new Barrier(3);
-        var errors = Ranks.RunLocally(3, communicator =>
+        var errors = Ranks.Run(3, communicator =>
         {
             var error = Record.Exception(() => communicator.AllReduce(new Operation(0, 0), new float[]?[3], 1));
             failed.SignalAndWait(TestContext.Current.CancellationToken);

@@ -30,7 +30,7 @@ public sealed class BitsTests
                 {
                     var (leaves, expected) = LeavesOf(c);
                     return Ranks
-                        .RunLocally(size, communicator =>
+                        .Run(size, communicator =>
                             SumAndGather(communicator, c.Grid, leaves, c.Length, expected)
                         )
                         .All(ok => ok);
@@ -51,7 +51,7 @@ public sealed class BitsTests
                     var (leaves, expected) = LeavesOf(c);
                     var quorum = ExchangeServer.QuorumOf(servers[..size], ++epoch);
                     return Ranks
-                        .Run(size, rank =>
+                        .RunThreads(size, rank =>
                         {
                             using var communicator = servers[rank]
                                 .Hub.Join(

@@ -20,7 +20,7 @@ public sealed class GrpcExchangeTests
         {
             var servers = await ExchangeServer.StartManyAsync(size);
             var quorum = ExchangeServer.QuorumOf(servers);
-            var equal = Ranks.Run(size, rank =>
+            var equal = Ranks.RunThreads(size, rank =>
             {
                 using var communicator = servers[rank].Hub.Join(quorum, rank, ExchangeTimeouts.Default, Cancellation);
                 return Enumerable
@@ -42,7 +42,7 @@ public sealed class GrpcExchangeTests
         var leaves = Leaves.Draw(4, Length, seed: 2);
         var expected = NaiveTree.Sum(leaves)!.Bits();
         var grid = new ShardGrid(2, 2);
-        var equal = Ranks.Run(3, rank =>
+        var equal = Ranks.RunThreads(3, rank =>
         {
             using var communicator = servers[rank / 2].Hub.Join(quorum, rank, ExchangeTimeouts.Default, Cancellation);
             var own = ShardRanges.For(4, 3, rank);
@@ -89,7 +89,7 @@ public sealed class GrpcExchangeTests
             var quorum = ExchangeServer.QuorumOf(servers, (uint)repetition);
             var leaves = Leaves.Draw(2, length: 500, seed: repetition);
             var expected = NaiveTree.Sum(leaves)!.Bits();
-            var results = Ranks.Run(2, rank =>
+            var results = Ranks.RunThreads(2, rank =>
             {
                 using var communicator = servers[rank].Hub.Join(quorum, rank, ExchangeTimeouts.Default, Cancellation);
                 return communicator.AllReduce(new Operation(0, 0), leaves, 500).Bits();

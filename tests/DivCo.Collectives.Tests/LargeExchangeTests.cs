@@ -183,7 +183,7 @@ public sealed class LargeExchangeTests : IAsyncLifetime
     private Exception?[] Run(Action<Communicator> run)
     {
         var quorum = ExchangeServer.QuorumOf([_wire.Address, _servers[1].Address]);
-        return Ranks.Run(2, rank =>
+        return Ranks.RunThreads(2, rank =>
         {
             var abort = rank == 1 ? _abort.Token : TestContext.Current.CancellationToken;
             using var communicator = _servers[rank].Hub.Join(quorum, rank, _timeouts, abort);

@@ -13,7 +13,7 @@ public sealed class RecordGatherTests
     public void Every_rank_gets_the_record_of_every_rank(int size)
     {
         // Rank 0 sends an empty record. The records of the other ranks fill one message or several.
-        var all = Ranks.RunLocally(size, communicator =>
+        var all = Ranks.Run(size, communicator =>
             Enumerable.Range(0, 3).Select(i => Gather(communicator, i, rank => rank * 200_001)).ToArray()
         );
         var expected = Enumerable.Range(0, size).Select(rank => RecordOf(rank, rank * 200_001)).ToArray();
@@ -31,7 +31,7 @@ public sealed class RecordGatherTests
         var quorum = ExchangeServer.QuorumOf([servers[0].Address, servers[0].Address, servers[1].Address]);
         var leaves = Leaves.Draw(4, length: 1000, seed: 1);
         var expected = NaiveTree.Sum(leaves)!.Bits();
-        var equal = Ranks.Run(3, rank =>
+        var equal = Ranks.RunThreads(3, rank =>
         {
             using var communicator = servers[rank / 2].Hub.Join(quorum, rank, ExchangeTimeouts.Default, Cancellation);
             return Enumerable

@@ -15,7 +15,7 @@ public sealed class SliceGatherTests
                 var grid = new ShardGrid(data, negatives);
                 for (var size = 1; size <= grid.Count + 1; size++)
                 {
-                    var all = Ranks.RunLocally(size, communicator => Gather(communicator, grid, LengthOf(grid)));
+                    var all = Ranks.Run(size, communicator => Gather(communicator, grid, LengthOf(grid)));
                     for (var rank = 0; rank < size; rank++)
                     {
                         var own = ShardRanges.For(grid.Count, size, rank);
@@ -37,7 +37,7 @@ public sealed class SliceGatherTests
     public void Rows_longer_than_a_message_travel_in_pieces()
     {
         var grid = new ShardGrid(1, 3);
-        var all = Ranks.RunLocally(3, communicator => Gather(communicator, grid, shard => 65_536 * shard + shard));
+        var all = Ranks.Run(3, communicator => Gather(communicator, grid, shard => 65_536 * shard + shard));
         Assert.All(all, rows => Assert.All(rows, r => Assert.Equal(RowsOf(r.Key, (65_536 * r.Key) + r.Key), r.Value)));
     }
 

@@ -1,5 +1,4 @@
 using DivCo.Deploy.Tests.Rendering;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.Deploy.Tests;
 

@@ -1,5 +1,4 @@
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Tests.Server;
 
 namespace DivCo.Cluster.Tests.Options;
 

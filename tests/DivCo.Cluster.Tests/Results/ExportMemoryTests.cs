@@ -1,5 +1,4 @@
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Tests.Server;
 
 namespace DivCo.Cluster.Tests.Results;
 

@@ -1,8 +1,6 @@
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Training.Tests;
 using Microsoft.Extensions.Logging.Abstractions;
 using static DivCo.Cluster.Tests.Trials.MetricsLines;
 

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;

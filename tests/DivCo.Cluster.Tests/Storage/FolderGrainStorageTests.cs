@@ -1,6 +1,5 @@
 using System.Text;
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Protocol.V1;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;

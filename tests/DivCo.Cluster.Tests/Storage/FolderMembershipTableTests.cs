@@ -1,6 +1,5 @@
 using System.Net;
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Tests.Server;
 using Orleans.Configuration;
 
 namespace DivCo.Cluster.Tests.Storage;

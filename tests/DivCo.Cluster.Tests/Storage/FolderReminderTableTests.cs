@@ -1,5 +1,4 @@
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Tests.Server;
 
 namespace DivCo.Cluster.Tests.Storage;
 

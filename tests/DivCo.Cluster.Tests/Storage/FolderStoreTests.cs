@@ -1,7 +1,5 @@
 using System.Text;
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Tests.Server;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.Cluster.Tests.Storage;
 

@@ -1,7 +1,6 @@
 using System.Collections.Immutable;
 using System.Net;
 using DivCo.Cluster.Storage;
-using DivCo.Cluster.Tests.Server;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Orleans.Configuration;

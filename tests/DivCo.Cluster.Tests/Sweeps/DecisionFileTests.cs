@@ -1,5 +1,4 @@
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;

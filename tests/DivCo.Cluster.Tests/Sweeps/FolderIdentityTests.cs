@@ -1,5 +1,4 @@
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 

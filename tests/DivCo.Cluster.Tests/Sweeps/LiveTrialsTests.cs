@@ -1,5 +1,4 @@
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;

@@ -1,6 +1,5 @@
 using System.Text;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using Microsoft.Extensions.Logging.Abstractions;
 

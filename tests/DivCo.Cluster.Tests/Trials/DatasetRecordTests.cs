@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;

@@ -1,6 +1,5 @@
 using System.Text;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;

@@ -1,4 +1,3 @@
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using static DivCo.Cluster.Tests.Trials.MetricsLines;
 

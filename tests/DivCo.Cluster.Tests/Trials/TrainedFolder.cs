@@ -1,6 +1,5 @@
 using System.Net;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;

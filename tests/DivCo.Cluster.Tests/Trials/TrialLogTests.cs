@@ -1,4 +1,3 @@
-using DivCo.Cluster.Tests.Server;
 using DivCo.Cluster.Trials;
 
 namespace DivCo.Cluster.Tests.Trials;

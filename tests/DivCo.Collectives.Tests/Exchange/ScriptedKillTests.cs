@@ -32,7 +32,7 @@ public sealed class ScriptedKillTests
         kill.End = () => throw new EndOfStreamException();
         var hub = new ExchangeHub { Kill = kill };
         var leaves = Leaves.Draw(4, Length, seed: 1);
-        var ended = Ranks.Run(3, rank =>
+        var ended = Ranks.RunThreads(3, rank =>
         {
             using var communicator = hub.Join(Ranks.LocalQuorum(3), rank, ExchangeTimeouts.Default, Cancellation);
             foreach (var operation in _operations)

@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using DivCo.Deploy.Tests.Rendering;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.Deploy.Tests.Machines;
 

@@ -1,7 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using DivCo.Deploy.Tests.Rendering;
-using DivCo.EndToEnd.Tests.Processes;
 using k8s.Models;
 
 namespace DivCo.Deploy.Tests.Policy;

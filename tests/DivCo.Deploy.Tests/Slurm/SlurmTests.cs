@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Deploy.Tests.Rendering;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.Deploy.Tests.Slurm;
 

@@ -3,7 +3,6 @@ using System.IO.Compression;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 
 namespace DivCo.EndToEnd.Tests.Fuzz;

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text.Json;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Observability;
 

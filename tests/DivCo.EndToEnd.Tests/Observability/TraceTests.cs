@@ -1,4 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.EndToEnd.Tests.Scenarios;
 
 namespace DivCo.EndToEnd.Tests.Observability;

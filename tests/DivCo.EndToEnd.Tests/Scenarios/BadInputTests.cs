@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

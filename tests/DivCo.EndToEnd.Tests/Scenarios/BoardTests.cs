@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

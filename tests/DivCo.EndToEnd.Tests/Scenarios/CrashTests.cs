@@ -1,4 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

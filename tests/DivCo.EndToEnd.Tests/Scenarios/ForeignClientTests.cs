@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>A client that has nothing of ours but the files in protos: Python's gRPC, with code from protoc.</summary>

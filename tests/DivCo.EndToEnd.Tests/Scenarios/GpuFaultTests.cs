@@ -1,4 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests with real servers on null GPUs: the weights depend neither on the number of GPUs and processes, nor on a kill.</summary>

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>A sweep on two manually started servers, with every process killed during training. <c>tests/run</c> names this class: it runs every day.</summary>

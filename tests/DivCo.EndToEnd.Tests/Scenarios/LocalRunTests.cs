@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests of <c>divco run</c> when the command ends before its sweep is finished.</summary>

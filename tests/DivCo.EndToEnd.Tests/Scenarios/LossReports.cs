@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

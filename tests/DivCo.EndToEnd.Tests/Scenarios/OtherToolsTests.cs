@@ -1,6 +1,4 @@
 using System.Text.Json.Nodes;
-using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Training.Tests;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,5 +1,4 @@
 using System.Net;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;

@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
 using Microsoft.Win32.SafeHandles;
 

@@ -1,6 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Training.Tests;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Runs the classes of the tests in tests/python. The package drives the program that was built in this repository.</summary>

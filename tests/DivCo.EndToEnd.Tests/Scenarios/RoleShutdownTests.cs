@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using DivCo.EndToEnd.Tests.Fuzz;
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

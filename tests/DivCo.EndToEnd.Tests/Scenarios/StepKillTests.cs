@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the step of tests/python/four_updates.py, and are killed between its four updates.</summary>

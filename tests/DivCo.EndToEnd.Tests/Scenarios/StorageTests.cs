@@ -1,5 +1,4 @@
 using System.Text.Json;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

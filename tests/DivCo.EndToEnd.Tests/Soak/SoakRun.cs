@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using DivCo.EndToEnd.Tests.Processes;
 using DivCo.EndToEnd.Tests.Scenarios;
 
 namespace DivCo.EndToEnd.Tests.Soak;

@@ -25,9 +25,10 @@ public sealed class OutputGateTests
     {
         using var undisturbed = new TrainingFolder();
         undisturbed.Run(_config, 1);
-        using var disk = SmallDisk.Mount(Megabytes);
-        using var folder = new TrainingFolder(disk.Path);
-        var filler = disk.Fill();
+        using var mount = new TemporaryFolder();
+        using var disk = SmallDisk.Mount(mount, Megabytes);
+        using var folder = new TrainingFolder(mount.Path);
+        disk.Fill();
         var output = new OutputGate();
         var steps = new int[2];
         var training = Task.Factory.StartNew(() => Ranks.Run(2, communicator =>
@@ -38,13 +39,13 @@ public sealed class OutputGateTests
                 }), Token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         var obstacle = await Obstacle(output);
         Assert.Contains("cannot write", obstacle);
-        Assert.Contains(disk.Path, obstacle);
+        Assert.Contains(mount.Path, obstacle);
         Assert.Contains("No space left on device", obstacle);
         Assert.Equal([0, 0], steps);
         Assert.Empty(folder.Written);
 
         // With free space again, the training must write every picture and checkpoint completely.
-        File.Delete(filler);
+        disk.Empty();
         await training.WaitAsync(_timeout, Token);
         Assert.Equal([6, 6], steps);
         Assert.Null(output.Obstacle);
@@ -60,9 +61,10 @@ public sealed class OutputGateTests
     [Fact]
     public async Task A_blocked_training_can_be_cancelled_and_its_replica_holds_the_last_commit()
     {
-        using var disk = SmallDisk.Mount(Megabytes);
-        using var folder = new TrainingFolder(disk.Path);
-        disk.Remount("ro");
+        using var mount = new TemporaryFolder();
+        using var disk = SmallDisk.Mount(mount, Megabytes);
+        using var folder = new TrainingFolder(mount.Path);
+        disk.MakeReadOnly();
         var output = new OutputGate();
         using var abort = CancellationTokenSource.CreateLinkedTokenSource(Token);
         using var replica = folder.Replica(_config);
@@ -76,7 +78,7 @@ public sealed class OutputGateTests
         Assert.Null(output.Obstacle);
 
         // Another run can continue from this replica, as after any failure.
-        disk.Remount("rw");
+        disk.MakeWritable();
         using var undisturbed = new TrainingFolder();
         undisturbed.Run(_config, 1);
         Assert.InRange(replica.Step, 1, 3);

@@ -8,17 +8,18 @@ public sealed class StorageFailureTests
     [Fact]
     public void A_full_disk_is_reported_leaves_no_files_and_can_recover()
     {
-        using var disk = SmallDisk.Mount();
-        var checkpoints = new CheckpointFolder(disk.Path);
+        using var mount = new TemporaryFolder();
+        using var disk = SmallDisk.Mount(mount, megabytes: 1);
+        var checkpoints = new CheckpointFolder(mount.Path);
         WrittenCheckpoint first = checkpoints.Write(Samples.Snapshot(100), Samples.Facts());
 
         // Each attempt has one more free page than the last one. So the disk fills up later each time, at a different file of the checkpoint.
-        string filler = disk.Fill();
+        disk.Fill();
         int refusals = 0;
         WrittenCheckpoint? second = null;
         while (second is null && refusals < 20)
         {
-            string[] before = Directory.GetFileSystemEntries(disk.Path);
+            string[] before = Directory.GetFileSystemEntries(mount.Path);
             try
             {
                 second = checkpoints.Write(Samples.Snapshot(200, size: 1_500), Samples.Facts());
@@ -29,8 +30,8 @@ public sealed class StorageFailureTests
                 Assert.Equal(CheckpointFault.Storage, refused.Fault);
                 Assert.Mentions(refused.Message, "step-000200-e8:", "written");
                 Assert.Contains("No space left on device", refused.Message, StringComparison.Ordinal);
-                Assert.Equal(before, Directory.GetFileSystemEntries(disk.Path));
-                using FileStream smaller = File.OpenWrite(filler);
+                Assert.Equal(before, Directory.GetFileSystemEntries(mount.Path));
+                using FileStream smaller = File.OpenWrite(disk.Filler);
                 smaller.SetLength(smaller.Length - Environment.SystemPageSize);
             }
         }
@@ -44,17 +45,18 @@ public sealed class StorageFailureTests
     [Fact]
     public void A_read_only_disk_is_reported_for_writing_and_can_be_read()
     {
-        using var disk = SmallDisk.Mount();
-        var checkpoints = new CheckpointFolder(disk.Path);
+        using var mount = new TemporaryFolder();
+        using var disk = SmallDisk.Mount(mount, megabytes: 1);
+        var checkpoints = new CheckpointFolder(mount.Path);
         WrittenCheckpoint first = checkpoints.Write(Samples.Snapshot(100), Samples.Facts());
-        disk.Remount("ro");
+        disk.MakeReadOnly();
         Assert.Equal(
             CheckpointFault.Storage,
             Assert.Throws<CheckpointException>(() => checkpoints.Write(Samples.Snapshot(200), Samples.Facts())).Fault
         );
         checkpoints.RemoveUnfinished();
         Samples.AssertSame(Samples.Snapshot(100), checkpoints.Load(first.Path, Samples.TrialHash));
-        disk.Remount("rw");
+        disk.MakeWritable();
         checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
     }
 

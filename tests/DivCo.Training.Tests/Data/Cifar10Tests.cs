@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.Data;
 

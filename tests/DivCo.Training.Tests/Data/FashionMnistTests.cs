@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Collectives.Tests;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;

@@ -2,7 +2,6 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
-using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

@@ -2,7 +2,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
 using TorchSharp;

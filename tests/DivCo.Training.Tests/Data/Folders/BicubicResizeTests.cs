@@ -1,7 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

@@ -1,5 +1,4 @@
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Checkpoints;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data.Folders;

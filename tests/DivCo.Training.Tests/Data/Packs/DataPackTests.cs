@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Packs;

@@ -2,7 +2,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Export;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 

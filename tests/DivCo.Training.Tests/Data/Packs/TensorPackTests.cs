@@ -2,7 +2,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Tests.Checkpoints;
 
 namespace DivCo.Training.Tests.Data.Packs;
 

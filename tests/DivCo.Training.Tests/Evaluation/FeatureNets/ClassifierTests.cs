@@ -1,5 +1,4 @@
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,7 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

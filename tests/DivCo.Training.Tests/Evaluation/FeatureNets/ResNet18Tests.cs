@@ -1,6 +1,5 @@
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

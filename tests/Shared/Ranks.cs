@@ -2,7 +2,7 @@ using System.Runtime.ExceptionServices;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 
-namespace DivCo.Training.Tests;
+namespace DivCo.Tests;
 
 /// <summary>
 /// Test runner for all ranks of a quorum, which is a set of workers that train a trial
@@ -12,14 +12,19 @@ internal static class Ranks
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(10);
 
-    public static T[] Run<T>(int workers, Func<Communicator, T> rank, ExchangeHub? hub = null, uint epoch = 1) =>
-        Run(
-            [.. Enumerable.Range(0, workers).Select(i => $"test/cpu{i}")],
+    public static readonly Uri Here = new("http://127.0.0.1:1/");
+
+    /// <summary>Returns a quorum whose ranks are all in one process.</summary>
+    public static Quorum LocalQuorum(int size, uint epoch = 1, string trialId = "sweep/0") =>
+        new(
+            trialId,
             epoch,
-            _ => TestContext.Current.CancellationToken,
-            rank,
-            hub
+            [.. Enumerable.Range(0, size).Select(r => $"silo/cpu{r:D3}")],
+            [.. Enumerable.Repeat(Here, size)]
         );
+
+    public static T[] Run<T>(int workers, Func<Communicator, T> rank, ExchangeHub? hub = null, uint epoch = 1) =>
+        Run([.. LocalQuorum(workers).Members], epoch, _ => TestContext.Current.CancellationToken, rank, hub);
 
     /// <param name="members">Device ids in ordinal order.</param>
     /// <param name="abort">Returns the token that aborts a rank.</param>
@@ -32,10 +37,18 @@ internal static class Ranks
         ExchangeHub? hub = null
     )
     {
-        var address = new Uri("http://127.0.0.1:1");
-        var workers = members.Length;
-        var quorum = new Quorum("test/0", epoch, members, [.. members.Select(_ => address)]);
-        hub ??= new ExchangeHub();
+        var quorum = new Quorum("test/0", epoch, members, [.. members.Select(_ => Here)]);
+        var exchange = hub ?? new ExchangeHub();
+        return RunThreads(members.Length, i =>
+        {
+            using var communicator = exchange.Join(quorum, i, ExchangeTimeouts.Default, abort(i));
+            return rank(communicator);
+        });
+    }
+
+    /// <summary>Runs ranks that join their quorum themselves. Each gets its number.</summary>
+    public static T[] RunThreads<T>(int workers, Func<int, T> rank)
+    {
         var results = new T[workers];
         var failures = new ExceptionDispatchInfo?[workers];
         var threads = Enumerable
@@ -60,8 +73,7 @@ internal static class Ranks
         {
             try
             {
-                using var communicator = hub.Join(quorum, i, ExchangeTimeouts.Default, abort(i));
-                results[i] = rank(communicator);
+                results[i] = rank(i);
             }
             catch (Exception e)
             {

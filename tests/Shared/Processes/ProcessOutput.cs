@@ -1,4 +1,4 @@
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 /// <summary>Lines that a process has written so far.</summary>
 internal sealed class ProcessOutput

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.Training.Tests;
+namespace DivCo.Tests;
 
 /// <summary>Runs Python code that can import our package. <c>tests/run --ci</c> and <c>--all</c> provide a Python with the packages that their tests need.</summary>
 internal static class Python

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 /// <summary>A real process. Tests can read its output and send signals to it.</summary>
 internal sealed class DivcoProcess : IDisposable

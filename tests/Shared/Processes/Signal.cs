@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Runtime.InteropServices;
 
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 internal enum Signal
 {

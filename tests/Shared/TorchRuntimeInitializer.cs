@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using DivCo.Training.Torch;
 
-namespace DivCo.Training.Tests;
+namespace DivCo.Tests;
 
 internal static class TorchRuntimeInitializer
 {

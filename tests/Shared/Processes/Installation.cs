@@ -1,6 +1,6 @@
 using System.Reflection;
 
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 /// <summary>Folder with divco, as the build creates it.</summary>
 internal static class Installation

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 /// <summary>Time limits for waiting. After the limit, an exception says what was expected and what was found instead.</summary>
 internal static class Deadline

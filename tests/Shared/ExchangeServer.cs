@@ -1,4 +1,5 @@
 using System.Net;
+using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -8,7 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
-namespace DivCo.Collectives.Tests;
+namespace DivCo.Tests;
 
 /// <summary>An exchange hub with its own Kestrel server on a loopback port, as in a server process.</summary>
 internal sealed class ExchangeServer : IAsyncDisposable

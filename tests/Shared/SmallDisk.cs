@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.EndToEnd.Tests.Processes;
+namespace DivCo.Tests;
 
 /// <summary>A small, separate file system, mounted at a folder. Tests can fill it or make it read-only.</summary>
 internal sealed class SmallDisk : IDisposable
@@ -10,7 +10,8 @@ internal sealed class SmallDisk : IDisposable
 
     private SmallDisk(string path) => _path = path;
 
-    private string Filler => Path.Combine(_path, ".filler");
+    /// <summary>The file that <see cref="Fill"/> writes.</summary>
+    public string Filler => Path.Combine(_path, ".filler");
 
     /// <summary>Mounts the file system. Skips the test if this machine doesn't allow mounts.</summary>
     /// <param name="names">Maximum number of files and hard links. 0 for no limit.</param>

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using DivCo.Training.Tests;
 
 namespace DivCo.Tests;
 
