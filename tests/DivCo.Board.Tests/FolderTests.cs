@@ -7,7 +7,7 @@ namespace DivCo.Board.Tests;
 /// <summary>The board with results copied from another machine, without a server or its records.</summary>
 public sealed class FolderTests(Chromium browser) : IAsyncLifetime
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private WebApplication _board = null!;
 
     public async ValueTask InitializeAsync()
@@ -36,7 +36,7 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _board.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]
@@ -46,7 +46,7 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
         await page.Page.Locator(".sweeps h2 a").ClickAsync();
         await page.Page.Locator("#parallel[data-drawn]").WaitForAsync();
         Assert.Equal(0, await page.Page.Locator("button.act").CountAsync());
-        Assert.Contains(_folder, await page.Page.Locator(".source").TextContentAsync(), StringComparison.Ordinal);
+        Assert.Contains(_folder.Path, await page.Page.Locator(".source").TextContentAsync(), StringComparison.Ordinal);
 
         await page.Go($"{_board.Urls.Single()}/sweeps/tau/4");
         await page.Page.WaitForFunctionAsync("() => document.getElementById('sample').naturalWidth > 1000");
@@ -57,8 +57,8 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
     [Fact]
     public void The_folder_of_a_sweep_stands_for_its_results_folder()
     {
-        Assert.Equal(_folder, ResultsReader.FolderOf(Path.Combine(_folder, "tau/")));
-        Assert.Equal(_folder, ResultsReader.FolderOf(_folder));
+        Assert.Equal(_folder.Path, ResultsReader.FolderOf(Path.Combine(_folder, "tau/")));
+        Assert.Equal(_folder.Path, ResultsReader.FolderOf(_folder));
     }
 
     private void Write(string name, string content)

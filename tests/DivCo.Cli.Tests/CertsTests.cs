@@ -8,9 +8,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>Certificates and tokens in the files that the commands write.</summary>
 public sealed class CertsTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task Certificates_share_one_authority_and_only_the_owner_can_read_the_keys()

@@ -5,9 +5,9 @@ namespace DivCo.Cli.Tests;
 /// </summary>
 public sealed class CommandLineErrorsTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-line-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData("run --steps 100", "divco run", "--steps", "trial.steps", "trial: {steps: 100}")]

@@ -9,7 +9,7 @@ public sealed class CommandTests : IAsyncLifetime
 {
     private const string Checkpoint = "trials/0/checkpoints/step-000100-e1";
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private CannedCluster _cluster = null!;
 
     private string Valid => Path.Combine(_folder, "valid.yaml");
@@ -23,7 +23,7 @@ public sealed class CommandTests : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Theory]

@@ -9,9 +9,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>The first commands that a new user types.</summary>
 public sealed class FirstDayTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-first-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public void Every_command_is_in_one_group_of_the_help()

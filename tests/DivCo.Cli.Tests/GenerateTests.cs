@@ -13,10 +13,10 @@ namespace DivCo.Cli.Tests;
 
 public sealed class GenerateTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-generate-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private int _runs;
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task Files_are_the_same_for_any_number_of_threads_and_images()

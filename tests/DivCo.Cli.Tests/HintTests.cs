@@ -3,9 +3,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>What errors say about a wrong word: which word was meant, and which characters can't be seen.</summary>
 public sealed class HintTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-hints-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData("valdiate", "'divco validate'?")]

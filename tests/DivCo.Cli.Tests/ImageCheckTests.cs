@@ -8,11 +8,11 @@ namespace DivCo.Cli.Tests;
 /// <summary>Checks of an image folder before a server starts.</summary>
 public sealed class ImageCheckTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-images-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     private string Sweep => Path.Combine(_folder, "sweep.yaml");
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task A_run_refuses_what_validate_refuses_before_a_server_starts()

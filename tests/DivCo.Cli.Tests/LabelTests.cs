@@ -5,7 +5,7 @@ namespace DivCo.Cli.Tests;
 /// <summary>What <c>init</c> and <c>validate</c> do with labels.</summary>
 public sealed class LabelTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-labels-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     public LabelTests()
     {
@@ -16,7 +16,7 @@ public sealed class LabelTests : IDisposable
 
     private string Sweep => Path.Combine(_folder, "sweep.yaml");
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task Init_finds_the_table()

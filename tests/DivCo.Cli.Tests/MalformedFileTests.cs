@@ -44,7 +44,7 @@ public sealed class MalformedFileTests : IDisposable
            "events": [{"at": "2026-01-02T03:04:05Z", "step": 1, "kind": "k", "text": "t"}], "time_spent": {"queued": 1, "training": 2, "repeating": 1}}]}}
         """;
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-malformed-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private int _outputs;
 
     private SweepFolder Sweep => new(At("results/s"));
@@ -52,7 +52,7 @@ public sealed class MalformedFileTests : IDisposable
     private DatasetRequest Request =>
         new("image-folder", Split.Train, 8, 3, DataRoot: null) { Path = At("photos"), Cache = At("cache") };
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public Task Sweep_file()

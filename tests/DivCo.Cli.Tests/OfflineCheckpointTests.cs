@@ -10,9 +10,9 @@ namespace DivCo.Cli.Tests;
 
 public sealed class OfflineCheckpointTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-offline-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     /// <summary>If photos were squeezed for training, a new photo must be squeezed as well, not cropped.</summary>
     [Theory]

@@ -21,14 +21,14 @@ namespace DivCo.Cli.Tests;
 /// <summary>Every numeric option and server setting at its largest value. A new one needs a limit, and a case here.</summary>
 public sealed class OptionLimitTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-limits-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     public static TheoryData<string> NumericOptions => [.. FindOptions().Keys];
 
     public static TheoryData<string> NumericSettings =>
         [.. Setting.All.Where(setting => IsNumeric(setting.Property.PropertyType)).Select(setting => setting.Key)];
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [MemberData(nameof(NumericOptions))]

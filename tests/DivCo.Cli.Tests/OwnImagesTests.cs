@@ -11,9 +11,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>What init, validate and generate do with images that aren't square photos.</summary>
 public sealed class OwnImagesTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-images-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData("scans", "", "16 bits", "1000", "1048", "dataset.range")]

@@ -9,11 +9,11 @@ namespace DivCo.Cli.Tests;
 /// <summary>Reports of <c>divco validate</c> and <c>divco plan</c> about a sweep before it starts.</summary>
 public sealed class PlanTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-plan-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     private string Sweep => Path.Combine(_folder, "sweep.yaml");
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData(

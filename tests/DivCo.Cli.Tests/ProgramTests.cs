@@ -9,9 +9,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>The program as a real process, on machines that lack something.</summary>
 public sealed class ProgramTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-program-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     /// <summary>Every command builds the same tree as the help, so each of these assemblies would slow all of them down.</summary>
     [Fact]
@@ -56,7 +56,7 @@ public sealed class ProgramTests : IDisposable
             "--here"
         );
         Assert.Equal(1, report.Code);
-        Assert.Mentions(report.Error, _folder, "libtorch_cpu.so");
+        Assert.Mentions(report.Error, _folder.Path, "libtorch_cpu.so");
         Assert.DoesNotContain("--devices all", report.Out, StringComparison.Ordinal);
     }
 

@@ -12,7 +12,7 @@ namespace DivCo.Cli.Tests;
 [SupportedOSPlatform("linux")]
 public sealed class RunTests : IAsyncLifetime
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private CannedCluster _cluster = null!;
 
     private string Results => Path.Combine(_folder, "results");
@@ -36,7 +36,7 @@ public sealed class RunTests : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]

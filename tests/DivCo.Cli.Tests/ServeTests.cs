@@ -5,9 +5,9 @@ namespace DivCo.Cli.Tests;
 /// <summary>Tests how <c>divco serve</c> supervises its server. A script replaces the server.</summary>
 public sealed class ServeTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-serve-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData(0)]

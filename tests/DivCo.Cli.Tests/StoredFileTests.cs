@@ -16,12 +16,14 @@ namespace DivCo.Cli.Tests;
 /// <summary>Tests that the content of a stored file counts, not its name, its time or what its sender claims.</summary>
 public sealed class StoredFileTests : IDisposable
 {
-    private readonly ResultsLayout _results = new(Directory.CreateTempSubdirectory("divco-stored-").FullName);
+    private readonly TemporaryFolder _folder = new();
+
+    private ResultsLayout Results => new(_folder.Path);
 
     private DatasetRequest Request =>
-        new("image-folder", Split.Train, 8, 3, DataRoot: null) { Cache = Path.Combine(_results.Root, "cache") };
+        new("image-folder", Split.Train, 8, 3, DataRoot: null) { Cache = Path.Combine(Results.Root, "cache") };
 
-    public void Dispose() => Directory.Delete(_results.Root, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public void No_reader_takes_a_damaged_network()
@@ -162,7 +164,7 @@ public sealed class StoredFileTests : IDisposable
     [Fact]
     public void Without_a_time_of_the_last_change_only_the_content_of_an_image_counts()
     {
-        var image = new ImageFile(Path.Combine(_results.Root, "a.png"));
+        var image = new ImageFile(Path.Combine(Results.Root, "a.png"));
         var first = Stamp("one", lacksChangeTime: true);
         Assert.NotEqual(first, Stamp("two", lacksChangeTime: true));
         Assert.Equal(first, Stamp("one", lacksChangeTime: true));
@@ -192,8 +194,8 @@ public sealed class StoredFileTests : IDisposable
 
     private string Store(byte[] bytes, string ending)
     {
-        Directory.CreateDirectory(_results.Uploads);
-        var path = _results.GetUpload(Convert.ToHexStringLower(SHA256.HashData(bytes)) + ending);
+        Directory.CreateDirectory(Results.Uploads);
+        var path = Results.GetUpload(Convert.ToHexStringLower(SHA256.HashData(bytes)) + ending);
         File.WriteAllBytes(path, bytes);
         return path;
     }
@@ -203,13 +205,13 @@ public sealed class StoredFileTests : IDisposable
         var (list, packs) = UploadedImages.Prepare([Request with { Path = Draw(shade) }]);
         var path = Store(list, ".images");
         var (sha256, pack) = Assert.Single(packs);
-        File.Copy(pack, _results.GetUpload($"{sha256}.pack"));
-        return (path, _results.GetUpload($"{sha256}.pack"));
+        File.Copy(pack, Results.GetUpload($"{sha256}.pack"));
+        return (path, Results.GetUpload($"{sha256}.pack"));
     }
 
     private string Draw(float shade)
     {
-        var folder = Directory.CreateDirectory(Path.Combine(_results.Root, $"photos {shade}", "cats"));
+        var folder = Directory.CreateDirectory(Path.Combine(Results.Root, $"photos {shade}", "cats"));
         File.WriteAllBytes(
             Path.Combine(folder.FullName, "0.png"),
             ImagePng.Encode([.. Enumerable.Repeat(shade, 3 * 64)], 3, 8)

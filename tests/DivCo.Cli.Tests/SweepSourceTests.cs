@@ -15,7 +15,7 @@ namespace DivCo.Cli.Tests;
 /// <summary>The sweep that a command line describes, and its id. tests/python/test_inputs.py also trains such sweeps.</summary>
 public sealed class SweepSourceTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-source-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private readonly StringWriter _output = new();
 
     private static CancellationToken Cancel => TestContext.Current.CancellationToken;
@@ -25,7 +25,7 @@ public sealed class SweepSourceTests : IDisposable
     public void Dispose()
     {
         _output.Dispose();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]

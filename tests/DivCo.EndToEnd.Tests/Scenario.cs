@@ -17,12 +17,13 @@ namespace DivCo.EndToEnd.Tests;
 /// </summary>
 internal sealed class Scenario : IAsyncDisposable
 {
+    private readonly TemporaryFolder _folder = new();
     private readonly MarkedProcesses _processes = new();
     private readonly List<DivcoProcess> _started = [];
     private readonly List<Server> _servers = [];
 
     /// <summary>Folder for all files of the scenario. Commands run in this folder.</summary>
-    public string Folder { get; } = Directory.CreateTempSubdirectory("divco-scenario-").FullName;
+    public string Folder => _folder.Path;
 
     /// <summary>Data folder of all servers.</summary>
     public string Data => Path.Combine(Folder, "data");
@@ -171,7 +172,7 @@ internal sealed class Scenario : IAsyncDisposable
 
         _servers.ForEach(server => server.Dispose());
         _started.ForEach(process => process.Dispose());
-        Directory.Delete(Folder, recursive: true);
+        _folder.Dispose();
         return ValueTask.CompletedTask;
     }
 }

@@ -6,7 +6,7 @@ public sealed class DeletionTests : IDisposable
 {
     private static readonly TrainedState _old = new(Step: 100, Epoch: 2, "cpu", Arithmetic: 3, IsInexact: false);
 
-    private readonly string _root = Directory.CreateTempSubdirectory("deletion").FullName;
+    private readonly TemporaryFolder _root = new();
 
     [Theory]
     [InlineData(110, 2u, "cpu", 3, false, true)]
@@ -118,7 +118,7 @@ public sealed class DeletionTests : IDisposable
         Assert.NotNull(new SweepFolder(Create("file")).FindRefusal(spec));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private string Create(string name)
     {

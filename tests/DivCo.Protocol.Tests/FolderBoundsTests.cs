@@ -5,7 +5,7 @@ namespace DivCo.Protocol.Tests;
 /// <summary>Tests that no name and no link in a stranger's sweep reaches the user's own files.</summary>
 public sealed class FolderBoundsTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("divco-bounds-").FullName;
+    private readonly TemporaryFolder _root = new();
     private readonly SweepFolder _gift;
     private readonly SweepFolder _mine;
 
@@ -17,7 +17,7 @@ public sealed class FolderBoundsTests : IDisposable
         Fill(_mine);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     [Theory]
     [InlineData("")]

@@ -14,11 +14,19 @@ internal sealed class TrainingFolder : IDisposable
     public const string TrialHash = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
     private readonly string _path;
-    private readonly bool _isOurs;
+    private readonly TemporaryFolder? _temporary;
 
     /// <param name="path">An existing folder. Null creates a temporary one, which is deleted at the end.</param>
-    public TrainingFolder(string? path = null) =>
-        (_path, _isOurs) = (path ?? Directory.CreateTempSubdirectory("divco-training-").FullName, path is null);
+    public TrainingFolder(string? path = null)
+    {
+        if (path is null)
+        {
+            _temporary = new TemporaryFolder();
+            path = _temporary.Path;
+        }
+
+        _path = path;
+    }
 
     public string Samples => Path.Combine(_path, "samples");
 
@@ -110,11 +118,5 @@ internal sealed class TrainingFolder : IDisposable
     public string FileHash(string file) =>
         Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(Path.Combine(Written[^1].Path, file))));
 
-    public void Dispose()
-    {
-        if (_isOurs)
-        {
-            Directory.Delete(_path, recursive: true);
-        }
-    }
+    public void Dispose() => _temporary?.Dispose();
 }

@@ -7,7 +7,7 @@ namespace DivCo.Cli.Tests.Connection;
 /// <summary>Commands that read a results folder without a server.</summary>
 public sealed class ResultsReaderTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     public ResultsReaderTests()
     {
@@ -181,7 +181,7 @@ public sealed class ResultsReaderTests : IDisposable
         Assert.Equal(3, (await Call("get", "photos-1/7")).Code);
     }
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     private Task<Divco> Call(params string[] args) => Divco.RunAsync([.. args, "--results", _folder]);
 

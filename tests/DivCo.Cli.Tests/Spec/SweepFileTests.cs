@@ -358,28 +358,26 @@ public sealed class SweepFileTests
     [Fact]
     public void A_file_that_is_large_or_binary_is_an_error_of_its_first_line()
     {
-        var folder = Directory.CreateTempSubdirectory("divco-");
-        var large = Path.Combine(folder.FullName, "large.yaml");
-        var binary = Path.Combine(folder.FullName, "binary.yaml");
+        using var folder = new TemporaryFolder();
+        var large = Path.Combine(folder.Path, "large.yaml");
+        var binary = Path.Combine(folder.Path, "binary.yaml");
         File.WriteAllText(large, Valid + new string(' ', YamlReader.MaxBytes));
         File.WriteAllBytes(binary, [0xff, 0xfe, 0x80]);
 
         Assert.Contains("larger than 1048576 bytes", Assert.Single(SweepFile.Read(large).Errors).Description);
         Assert.Contains("UTF-8", Assert.Single(SweepFile.Read(binary).Errors).Description);
-        folder.Delete(recursive: true);
     }
 
     [Fact]
     public async Task A_missing_file_is_reported_without_a_line()
     {
-        var folder = Directory.CreateTempSubdirectory("divco-");
-        File.WriteAllText(Path.Combine(folder.FullName, "sweep.yaml"), Valid);
-        var missing = await Divco.RunAsync("validate", Path.Combine(folder.FullName, "sweeep.yaml"));
-        var directory = await Divco.RunAsync("verify", folder.FullName);
+        using var folder = new TemporaryFolder();
+        File.WriteAllText(Path.Combine(folder.Path, "sweep.yaml"), Valid);
+        var missing = await Divco.RunAsync("validate", Path.Combine(folder.Path, "sweeep.yaml"));
+        var directory = await Divco.RunAsync("verify", folder.Path);
         Assert.Equal((3, 3), (missing.Code, directory.Code));
-        Assert.Mentions(missing.Error, $"{folder.FullName}/sweeep.yaml", "sweep.yaml");
-        Assert.Mentions(directory.Error, folder.FullName, $"divco init {folder.FullName}");
-        folder.Delete(recursive: true);
+        Assert.Mentions(missing.Error, $"{folder.Path}/sweeep.yaml", "sweep.yaml");
+        Assert.Mentions(directory.Error, folder.Path, $"divco init {folder.Path}");
     }
 
     [Fact]

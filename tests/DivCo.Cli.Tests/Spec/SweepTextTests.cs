@@ -6,9 +6,9 @@ namespace DivCo.Cli.Tests.Spec;
 /// <summary>Sweep files in the forms that editors and other tools write.</summary>
 public sealed class SweepTextTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-text-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     public static TheoryData<Encoding> Encodings() =>
         [new UTF8Encoding(true), new UnicodeEncoding(false, true), new UnicodeEncoding(true, true)];

@@ -11,7 +11,7 @@ namespace DivCo.Cli.Tests.Verification;
 [Trait("speed", "slow")]
 public sealed class VerifyTests : IAsyncLifetime
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private CannedCluster _cluster = null!;
 
     /// <summary>Returns the weights of a run, given the arguments of its last server.</summary>
@@ -32,7 +32,7 @@ public sealed class VerifyTests : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]

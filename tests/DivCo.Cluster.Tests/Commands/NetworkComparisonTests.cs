@@ -62,55 +62,48 @@ public sealed class NetworkComparisonTests
     [Fact]
     public void A_remembered_result_belongs_to_the_content_of_all_inputs()
     {
-        var folder = Directory.CreateTempSubdirectory("divco-keys-");
-        try
+        using var folder = new TemporaryFolder();
+        var file = Path.Combine(folder.Path, "generator.pt2");
+        File.WriteAllText(file, "one");
+        AddClass("cats");
+        var first = CreateKey(_ => { });
+        var tested = new NetworkTest(file, NetworkUse.Training).CreateKey();
+        Assert.NotNull(first);
+        Assert.Equal(first, CreateKey(trial => trial.Steps = 77));
+        Assert.Equal(
+            first,
+            CreateKey(trial => trial.Model.Generator = UploadName.Join("generator.pt2", CheckCache.HashFile(file)!))
+        );
+
+        List<string?> keys =
+        [
+            first,
+            tested,
+            new NetworkTest(file, NetworkUse.Evaluation).CreateKey(),
+            CreateKey(trial => trial.R1 = 1),
+            CreateKey(trial => trial.Precision = "bf16"),
+            CreateKey(trial => trial.Model.LatentDim = 3),
+        ];
+        AddClass("dogs");
+        keys.Add(CreateKey(_ => { }));
+        File.WriteAllText(file, "two");
+        keys.AddRange(CreateKey(_ => { }), new NetworkTest(file, NetworkUse.Training).CreateKey());
+        Assert.Distinct(keys.Append(null));
+
+        string? CreateKey(Action<TrialSpec> change)
         {
-            var file = Path.Combine(folder.FullName, "generator.pt2");
-            File.WriteAllText(file, "one");
-            AddClass("cats");
-            var first = CreateKey(_ => { });
-            var tested = new NetworkTest(file, NetworkUse.Training).CreateKey();
-            Assert.NotNull(first);
-            Assert.Equal(first, CreateKey(trial => trial.Steps = 77));
-            Assert.Equal(
-                first,
-                CreateKey(trial => trial.Model.Generator = UploadName.Join("generator.pt2", CheckCache.HashFile(file)!))
-            );
-
-            List<string?> keys =
-            [
-                first,
-                tested,
-                new NetworkTest(file, NetworkUse.Evaluation).CreateKey(),
-                CreateKey(trial => trial.R1 = 1),
-                CreateKey(trial => trial.Precision = "bf16"),
-                CreateKey(trial => trial.Model.LatentDim = 3),
-            ];
-            AddClass("dogs");
-            keys.Add(CreateKey(_ => { }));
-            File.WriteAllText(file, "two");
-            keys.AddRange(CreateKey(_ => { }), new NetworkTest(file, NetworkUse.Training).CreateKey());
-            Assert.Distinct(keys.Append(null));
-
-            string? CreateKey(Action<TrialSpec> change)
+            var trial = new TrialSpec
             {
-                var trial = new TrialSpec
-                {
-                    Model = new() { Generator = file },
-                    Dataset = new() { Name = "image-folder", Path = folder.FullName },
-                };
-                change(trial);
-                var sweep = SweepDefaults.Apply(new() { Name = "s", Trial = trial });
-                return new NetworkComparison(sweep, Gpu: null, DataRoot: null) { Locate = _ => file }.CreateKey();
-            }
-        }
-        finally
-        {
-            folder.Delete(recursive: true);
+                Model = new() { Generator = file },
+                Dataset = new() { Name = "image-folder", Path = folder.Path },
+            };
+            change(trial);
+            var sweep = SweepDefaults.Apply(new() { Name = "s", Trial = trial });
+            return new NetworkComparison(sweep, Gpu: null, DataRoot: null) { Locate = _ => file }.CreateKey();
         }
 
         void AddClass(string name) =>
-            File.WriteAllText(Path.Combine(folder.CreateSubdirectory(name).FullName, "1.png"), "");
+            File.WriteAllText(Path.Combine(Directory.CreateDirectory(folder.File(name)).FullName, "1.png"), "");
     }
 
     [Fact]

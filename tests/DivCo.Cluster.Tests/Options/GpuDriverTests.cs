@@ -21,9 +21,9 @@ public sealed class GpuDriverTests : IDisposable
         int cuDeviceGetAttribute(int *value, int attribute, int device) { *value = attribute == 75 ? device - 32 : attribute == 76 ? 0 : 108; return 0; }
         """;
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-driver-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public void GPUs_have_number_UUID_model_and_memory()

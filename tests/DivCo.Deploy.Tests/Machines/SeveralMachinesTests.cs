@@ -56,7 +56,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
 
     private static readonly string _page = Source.Read("docs/cluster.md");
 
-    private readonly string _root = Directory.CreateTempSubdirectory("divco-machines-").FullName;
+    private readonly TemporaryFolder _root = new();
 
     /// <summary>
     /// A symbolic link to the folder with the programs, used instead of /opt/divco. Without
@@ -70,7 +70,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
         Directory.CreateSymbolicLink(_programs, Path.GetDirectoryName(Installation.Divco)!);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     [Theory]
     [InlineData("control")]
@@ -114,7 +114,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
         var port = FreePorts.Take();
         string Here(string text) =>
             SystemPath()
-                .Replace(text, path => _root + path.Value)
+                .Replace(text, path => _root.Path + path.Value)
                 .Replace("/opt/divco", _programs, StringComparison.Ordinal)
                 .Replace("deploy/release/pack", ":", StringComparison.Ordinal)
                 .Replace("10.0.0.1", Address, StringComparison.Ordinal)

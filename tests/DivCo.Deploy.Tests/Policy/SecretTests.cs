@@ -10,9 +10,9 @@ namespace DivCo.Deploy.Tests.Policy;
 /// </summary>
 public sealed class SecretTests : IDisposable
 {
-    private readonly string _keys = Directory.CreateTempSubdirectory("divco-keys-").FullName;
+    private readonly TemporaryFolder _keys = new();
 
-    public void Dispose() => Directory.Delete(_keys, recursive: true);
+    public void Dispose() => _keys.Dispose();
 
     [Fact]
     public async Task Every_key_that_is_asked_for_is_made_and_a_renewal_keeps_the_names()

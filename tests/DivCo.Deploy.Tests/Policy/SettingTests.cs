@@ -6,9 +6,9 @@ namespace DivCo.Deploy.Tests.Policy;
 /// <summary>Tests of how the real server answers the settings that a deployment gives it.</summary>
 public sealed partial class SettingTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-settings-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task The_server_knows_every_variable_in_the_deployments_and_the_guides()

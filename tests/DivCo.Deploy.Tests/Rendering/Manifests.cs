@@ -61,17 +61,10 @@ internal sealed class Manifests
     /// <param name="kustomization">Content of the kustomization. Its paths are relative to the root of the repository.</param>
     public static async Task<Manifests> Kustomize(string kustomization)
     {
-        var folder = Directory.CreateTempSubdirectory("divco-kustomization-").FullName;
-        try
-        {
-            Directory.CreateSymbolicLink(Path.Combine(folder, "deploy"), Source.PathOf("deploy"));
-            await File.WriteAllTextAsync(Path.Combine(folder, "kustomization.yaml"), kustomization);
-            return await Run("kubectl", folder, ["kustomize", folder]);
-        }
-        finally
-        {
-            Directory.Delete(folder, recursive: true);
-        }
+        using var folder = new TemporaryFolder();
+        Directory.CreateSymbolicLink(Path.Combine(folder, "deploy"), Source.PathOf("deploy"));
+        await File.WriteAllTextAsync(Path.Combine(folder, "kustomization.yaml"), kustomization);
+        return await Run("kubectl", folder, ["kustomize", folder]);
     }
 
     public static async Task SkipIfToolsAreMissing() => Tool.SkipIfMissing(await _skipReason.Value);

@@ -7,7 +7,7 @@ internal sealed class SlurmCluster : IAsyncDisposable
 {
     private const int CannotRun = 77;
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-slurm-").FullName;
+    private readonly TemporaryFolder _folder = new();
     private readonly DivcoProcess _daemons;
 
     public SlurmCluster() => _daemons = Start(Source.PathOf("tests/DivCo.Deploy.Tests/Slurm/start"), _folder);
@@ -57,7 +57,7 @@ internal sealed class SlurmCluster : IAsyncDisposable
             return;
         }
 
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     private DivcoProcess Start(string program, params string[] arguments) =>

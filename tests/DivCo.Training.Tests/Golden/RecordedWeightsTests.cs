@@ -79,27 +79,20 @@ public sealed class RecordedWeightsTests
     [Trait("speed", "slow")]
     public async Task The_kernels_of_the_other_maker_train_its_recorded_weights()
     {
-        var folder = Directory.CreateTempSubdirectory("divco-other-maker-");
-        try
+        using var folder = new TemporaryFolder();
+        string[] otherTests = ["-class", $"{GetType()}", "-trait-", "speed=slow"];
+        var start = new ProcessStartInfo(Environment.ProcessPath!, otherTests)
         {
-            string[] otherTests = ["-class", $"{GetType()}", "-trait-", "speed=slow"];
-            var start = new ProcessStartInfo(Environment.ProcessPath!, otherTests)
-            {
-                RedirectStandardOutput = true,
-                Environment = { ["LD_PRELOAD"] = OtherMaker.Build(folder.FullName) },
-            };
-            using var process = Process.Start(start)!;
-            using var deadline = new CancellationTokenSource(_deadline);
-            await using var kill = deadline.Token.Register(process.Kill);
-            var output = await process.StandardOutput.ReadToEndAsync(deadline.Token);
-            await process.WaitForExitAsync(deadline.Token);
-            Assert.True(process.ExitCode == 0, output);
-            Assert.Mentions(output, $"Total: {_amd.Weights.Count + 1}", "Skipped: 0");
-        }
-        finally
-        {
-            folder.Delete(recursive: true);
-        }
+            RedirectStandardOutput = true,
+            Environment = { ["LD_PRELOAD"] = OtherMaker.Build(folder.Path) },
+        };
+        using var process = Process.Start(start)!;
+        using var deadline = new CancellationTokenSource(_deadline);
+        await using var kill = deadline.Token.Register(process.Kill);
+        var output = await process.StandardOutput.ReadToEndAsync(deadline.Token);
+        await process.WaitForExitAsync(deadline.Token);
+        Assert.True(process.ExitCode == 0, output);
+        Assert.Mentions(output, $"Total: {_amd.Weights.Count + 1}", "Skipped: 0");
     }
 
     /// <param name="Fingerprint">The fingerprint of the kernels for float32.</param>

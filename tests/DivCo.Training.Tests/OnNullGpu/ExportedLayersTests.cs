@@ -51,22 +51,15 @@ public sealed class ExportedLayersTests : NullGpuTest
     {
         Python.Require("torch");
         ExpectsProblems = true;
-        var folder = Directory.CreateTempSubdirectory("divco-layers-");
-        try
-        {
-            Python.Run(folder.FullName, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
-            var files = folder.GetFiles("*.pt2").OrderBy(file => file.Name, StringComparer.Ordinal).ToList();
-            Assert.True(files.Count >= 70);
-            Assert.Equal(
-                ["layer-cdist.pt2 r1", "layer-manhattan.pt2 r1", "layer-write_through_view.pt2 float32"],
-                files.SelectMany(FindRefusalsOnNewThread).ToList()
-            );
-            Assert.All(Log.Problems, problem => Assert.Equal("no_values", problem.Kind));
-        }
-        finally
-        {
-            folder.Delete(recursive: true);
-        }
+        using var folder = new TemporaryFolder();
+        Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
+        var files = new DirectoryInfo(folder).GetFiles("*.pt2").OrderBy(file => file.Name, StringComparer.Ordinal).ToList();
+        Assert.True(files.Count >= 70);
+        Assert.Equal(
+            ["layer-cdist.pt2 r1", "layer-manhattan.pt2 r1", "layer-write_through_view.pt2 float32"],
+            files.SelectMany(FindRefusalsOnNewThread).ToList()
+        );
+        Assert.All(Log.Problems, problem => Assert.Equal("no_values", problem.Kind));
     }
 
     /// <summary>A thread that has run without values never computes them again, so the next network needs another one.</summary>

@@ -16,7 +16,7 @@ public abstract partial class NullGpuTest : IDisposable
     private static readonly ComputeDevice?[] _gpus = new ComputeDevice?[8];
     private static readonly Lock _opening = new();
 
-    private readonly string _logFolder;
+    private readonly TemporaryFolder _logFolder;
 
     protected NullGpuTest()
     {
@@ -27,7 +27,7 @@ public abstract partial class NullGpuTest : IDisposable
             );
         }
 
-        _logFolder = Directory.CreateTempSubdirectory("divco-null-gpu-").FullName;
+        _logFolder = new TemporaryFolder();
         Set("log", _logFolder);
 
         // Measure the kernels first, as a server does. Otherwise a test's first checkpoint would, with that test's settings.
@@ -45,7 +45,7 @@ public abstract partial class NullGpuTest : IDisposable
         Reset();
         Array.ForEach(_gpus, gpu => gpu?.Gpu!.Allocator.Forget());
         var problems = Log.Problems;
-        Directory.Delete(_logFolder, recursive: true);
+        _logFolder.Dispose();
         GC.SuppressFinalize(this);
         Assert.True(ExpectsProblems || problems.Count == 0, string.Join('\n', problems.Distinct().Take(10)));
     }

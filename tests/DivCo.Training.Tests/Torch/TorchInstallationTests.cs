@@ -6,9 +6,9 @@ namespace DivCo.Training.Tests.Torch;
 /// <summary>Tests how libtorch is found, and which versions are refused before anything is loaded.</summary>
 public sealed class TorchInstallationTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-libtorch-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData(

@@ -8,7 +8,7 @@ namespace DivCo.Training.Tests.Tasks.Exported;
 /// <summary>Tests that a network trains as its author wrote it, or that a message says why not. <c>Networks/written.py</c> has the networks.</summary>
 public sealed class AsWrittenTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-as-written-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
     [Theory]
     [InlineData(1)]
@@ -141,7 +141,7 @@ public sealed class AsWrittenTests : IDisposable
                 .ToDictionary(tensor => tensor.Key, tensor => ComputeDevice.Read<float>(tensor.Value));
     }
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     private static string PathOf(string name) => ExportedNetworks.PathOf($"written-{name}.pt2");
 

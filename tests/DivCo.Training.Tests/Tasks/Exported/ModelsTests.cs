@@ -9,9 +9,9 @@ namespace DivCo.Training.Tests.Tasks.Exported;
 [Trait("speed", "long")]
 public sealed class ModelsTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("divco-models-").FullName;
+    private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public void Both_GANs_learn_and_their_weights_do_not_depend_on_the_workers()

@@ -117,7 +117,7 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
     /// <summary>The files that <c>noise.py</c> writes. Python runs once, for the first test.</summary>
     public sealed class SavedNetworks : IDisposable
     {
-        private readonly string _folder = Directory.CreateTempSubdirectory("divco-noise-").FullName;
+        private readonly TemporaryFolder _folder = new();
         private readonly Lazy<string> _filled;
 
         public SavedNetworks() =>
@@ -125,11 +125,11 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
             {
                 Python.Require("torch");
                 Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("noise.py")));
-                return _folder;
+                return _folder.Path;
             });
 
         public string FileOf(string name) => Path.Combine(_filled.Value, name);
 
-        public void Dispose() => Directory.Delete(_folder, recursive: true);
+        public void Dispose() => _folder.Dispose();
     }
 }

@@ -141,20 +141,13 @@ public sealed class OwnMetricTests
     public void The_Python_package_computes_the_published_metrics_and_refuses_mistakes()
     {
         Python.Require("torch");
-        var folder = Directory.CreateTempSubdirectory("divco-metrics-").FullName;
-        try
-        {
-            Python.Run(folder, System.IO.File.ReadAllText(ExportedNetworks.PathOf("check_metrics.py")));
-            Assert.Equal(
-                ["operators.pt2", "ssim.pt2"],
-                Directory.GetFiles(folder, "*.pt2").Select(Path.GetFileName).Order()
-            );
-            Assert.All(Directory.GetFiles(folder, "*.pt2"), file => Assert.Null(NetworkCheck.Run(file)));
-        }
-        finally
-        {
-            Directory.Delete(folder, recursive: true);
-        }
+        using var folder = new TemporaryFolder();
+        Python.Run(folder, System.IO.File.ReadAllText(ExportedNetworks.PathOf("check_metrics.py")));
+        Assert.Equal(
+            ["operators.pt2", "ssim.pt2"],
+            Directory.GetFiles(folder, "*.pt2").Select(Path.GetFileName).Order()
+        );
+        Assert.All(Directory.GetFiles(folder, "*.pt2"), file => Assert.Null(NetworkCheck.Run(file)));
     }
 
     private static TrainingConfig Classes()

@@ -135,7 +135,7 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
     /// <summary>The files that <c>parity.py</c> writes. Python runs once, for the first test.</summary>
     public sealed class SavedLayers : IDisposable
     {
-        private readonly string _folder = Directory.CreateTempSubdirectory("divco-parity-").FullName;
+        private readonly TemporaryFolder _folder = new();
         private readonly Lazy<string[]> _names;
 
         public SavedLayers() =>
@@ -164,6 +164,6 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
                 JsonSerializerOptions.Web
             )!;
 
-        public void Dispose() => Directory.Delete(_folder, recursive: true);
+        public void Dispose() => _folder.Dispose();
     }
 }
