@@ -49,7 +49,11 @@ internal static class Records
 
             async Task Fire()
             {
-                await (meanwhile?.Invoke() ?? Task.CompletedTask);
+                if (meanwhile is not null)
+                {
+                    await meanwhile();
+                }
+
                 callback(state);
             }
         }

@@ -453,9 +453,10 @@ public sealed class TransferTests
                         new() { Data = ByteString.CopyFrom(content.AsSpan((int)offset)) },
                         Cancel
                     );
-                    await (
-                        (ulong)content.Length < header.Size ? call.RequestStream.CompleteAsync() : Task.CompletedTask
-                    );
+                    if ((ulong)content.Length < header.Size)
+                    {
+                        await call.RequestStream.CompleteAsync();
+                    }
                 }
             }
 
