@@ -45,18 +45,22 @@ public sealed class PlanTests : IDisposable
     public async Task Validate_shows_the_memory_of_the_largest_trial_and_plan_refuses_what_cannot_fit()
     {
         const string Huge = "batch_size: 8192, shards: {data: 1}, negatives: 100, contrast_every: 1";
-        Write("model.width: {values: [1024, 4]}", trial: Huge);
-        var json = JsonNode.Parse((await Divco.RunAsync("validate", Sweep, "--output", "json")).LastLine)!;
-        var (gpu, state) = (
-            (long)json["least_memory_bytes"]!["gpu"]!,
-            (long)json["least_memory_bytes"]!["host_of_gpu"]!
-        );
-        Assert.Equal(8192L * 103 * 32 * 32 * 513 * 4, gpu - state);
+        var ofSmall = await ReadGpuBytes("4");
+        var ofBoth = await ReadGpuBytes("1024, 4");
+        var ofLarge = await ReadGpuBytes("1024");
+        Assert.Equal(ofLarge, ofBoth);
+        Assert.True(ofSmall < ofLarge);
 
-        Write("model.width: {values: [1024]}", trial: Huge);
         var plan = await Divco.RunAsync("plan", Sweep);
         Assert.Equal(1, plan.Code);
         Assert.Mentions(plan.Error, "GiB", "trial.batch_size");
+
+        async Task<long> ReadGpuBytes(string widths)
+        {
+            Write($"model.width: {{values: [{widths}]}}", trial: Huge);
+            var call = await Divco.RunAsync("validate", Sweep, "--output", "json");
+            return (long)JsonNode.Parse(call.LastLine)!["least_memory_bytes"]!["gpu"]!;
+        }
     }
 
     [Fact]

@@ -100,53 +100,25 @@ public sealed class ElasticTests
                 NegativeShards = negatives,
             },
             TestTrials.Modes,
-            first: 0,
-            count: 8
+            count: 50
         );
 
     [Theory]
-    [InlineData(4, 1)]
-    [InlineData(2, 2)]
-    [Trait("speed", "long")]
-    public void Many_more_random_joins_and_leaves_end_with_that_hash(int data, int negatives) =>
-        RunSchedules(
-            _config with
-            {
-                DataShards = data,
-                NegativeShards = negatives,
-            },
-            TestTrials.Modes,
-            first: 8,
-            count: 42
-        );
-
-    [Theory]
-    [InlineData("paired", 2)]
-    [InlineData("unpaired", 1)]
-    [InlineData("cycle", 1)]
+    [InlineData("paired", 12)]
+    [InlineData("unpaired", 7)]
+    [InlineData("cycle", 7)]
     [Trait("speed", "long")]
     public void Random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {
         var (config, data) = _others[task];
-        RunSchedules(config, data, first: 0, schedules);
+        RunSchedules(config, data, schedules);
     }
 
-    [Theory]
-    [InlineData("paired", 2, 10)]
-    [InlineData("unpaired", 1, 6)]
-    [InlineData("cycle", 1, 6)]
-    [Trait("speed", "long")]
-    public void More_random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int first, int schedules)
-    {
-        var (config, data) = _others[task];
-        RunSchedules(config, data, first, schedules);
-    }
-
-    private static void RunSchedules(TrainingConfig config, Dataset data, int first, int count)
+    private static void RunSchedules(TrainingConfig config, Dataset data, int count)
     {
         using var trial = new ElasticTrial(config, data);
         Assert.Equal(trial.Updates, trial.Hashes.Keys.Max());
-        for (var seed = first; seed < first + count; seed++)
+        for (var seed = 0; seed < count; seed++)
         {
             new ElasticSchedule(trial, seed).Run();
         }
