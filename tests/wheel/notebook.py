@@ -1,4 +1,7 @@
-"""Runs the example in a Jupyter kernel, and checks what it shows and trains: notebook.py NOTEBOOK PYTORCH_VERSION"""
+"""Runs the example in a Jupyter kernel, and checks what it shows and trains.
+
+notebook.py NOTEBOOK PYTORCH_VERSION LIBTORCH_VERSION
+"""
 import json
 import os
 import pathlib
@@ -36,6 +39,6 @@ assert shown["text/html"].count("<td>succeeded</td>") == 3 and "image/png" in sh
 
 manifest = next(pathlib.Path("results").glob("*/trials/0/checkpoints/*/manifest.json"))
 hardware = json.loads(manifest.read_text())["hardware_class"]
-assert "libtorch 2.10" in hardware, hardware
+assert f"libtorch {sys.argv[3]}" in hardware, hardware
 print("".join(output.get("text", "") for output in training.outputs), end="")
 print(f"exported by PyTorch {sys.argv[2]}, trained on: {hardware}")
