@@ -3,7 +3,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks.ClassConditional;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;

@@ -47,7 +47,7 @@ public sealed class DivergenceTests
                 .Throws<DivergedException>(() => TrainingLoop.Run(run, TestContext.Current.CancellationToken))
                 .Message;
         });
-        Assert.Mentions(Assert.Single(messages.Distinct()), "NaN", "step 2", "test/cpu2", "not on the other workers");
+        Assert.Mentions(Assert.Single(messages.Distinct()), "NaN", "step 2", "silo/cpu002", "not on the other workers");
     }
 
     /// <summary>The fault is in a rank that writes no checkpoints. Step 5 is the last one.</summary>

@@ -4,7 +4,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;

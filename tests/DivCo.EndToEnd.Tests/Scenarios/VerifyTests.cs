@@ -60,15 +60,15 @@ public sealed class VerifyTests
             "/usr/bin/env",
             [
                 $"TMPDIR={temporary}",
-                Processes.Installation.Divco,
+                Installation.Divco,
                 "verify",
                 scenario.Write("tiny.yaml", Specs.Tiny()),
                 "--workers",
                 "2",
             ]
         );
-        await proof.WaitForLine("  step ", Processes.Deadline.Training);
-        proof.Send(Processes.Signal.Interrupt);
+        await proof.WaitForLine("  step ", Deadline.Training);
+        proof.Send(Signal.Interrupt);
         Assert.Equal(130, await proof.WaitForExit());
         Assert.Empty(scenario.Processes.Servers());
         Assert.Empty(Directory.GetFileSystemEntries(temporary, "divco-verify-*"));

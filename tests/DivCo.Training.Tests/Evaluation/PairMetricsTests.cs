@@ -5,7 +5,6 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 

@@ -3,7 +3,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
-using DivCo.Training.Tests.Checkpoints;
 using DivCo.Training.Tests.Data;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;

@@ -118,7 +118,7 @@ public sealed class StepGraphTests : NullGpuTest
         using var lost = new TrainingReplica(config, trial.Data, Gpu(1));
         var hub = new ExchangeHub
         {
-            Kill = ScriptedKill.Parse("device=test/cpu1,update=5,phase=before_send,error=lost"),
+            Kill = ScriptedKill.Parse("device=silo/cpu001,update=5,phase=before_send,error=lost"),
         };
         var errors = Ranks.Run(
             2,
