@@ -19,6 +19,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _cluster = await FakeCluster.Start();
+        _cluster.Picture = BoardInBrowser.ReadPicture;
         _cluster.Add(FakeSweep.Create("tau", 12));
         _cluster.Tokens["v"] = AccessRole.Viewer;
         _cluster.Tokens["s"] = AccessRole.Submitter;

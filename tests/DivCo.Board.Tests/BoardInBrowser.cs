@@ -1,4 +1,5 @@
 using DivCo.Protocol.V1;
+using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Microsoft.AspNetCore.Builder;
@@ -26,6 +27,7 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         Cluster = await FakeCluster.Start();
+        Cluster.Picture = ReadPicture;
         Cluster.Add(FakeSweep.Create("fashion-tau", 60));
         Cluster.Add(FakeSweep.Create("first", 1, running: 0));
         Cluster.Add(FakeSweep.Failed("photos"));
@@ -82,4 +84,12 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
         ColorScheme theme = ColorScheme.Light,
         string? board = null
     ) => browser.Open(path, board ?? Address, width, theme);
+
+    /// <summary>The pictures of the sweep "first" have fewer rows than those of other sweeps.</summary>
+    internal static FileChunk ReadPicture(DownloadSampleRequest request)
+    {
+        var name = request.TrialId.StartsWith("first/", StringComparison.Ordinal) ? "pairs.png" : "samples.png";
+        var picture = File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, name));
+        return new FileChunk { File = request.Name, Data = ByteString.CopyFrom(picture) };
+    }
 }

@@ -15,6 +15,7 @@ public sealed class MemoryTests
     {
         var cancel = TestContext.Current.CancellationToken;
         await using var cluster = await FakeCluster.Start();
+        cluster.Picture = BoardInBrowser.ReadPicture;
         cluster.Add(FakeSweep.Create("tau", 1000));
         var (board, channel) = await BoardInBrowser.Serve(cluster.Address);
         await using var _ = board;

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Tests.Spec;
 using DivCo.Protocol.V1;
+using Google.Protobuf;
 
 namespace DivCo.Cli.Tests;
 
@@ -10,14 +11,20 @@ public sealed class CommandTests : IAsyncLifetime
     private const string Checkpoint = "trials/0/checkpoints/step-000100-e1";
 
     private readonly TemporaryFolder _folder = new();
-    private CannedCluster _cluster = null!;
+    private readonly FakeTransferService _transfers = new();
+    private FakeCluster _cluster = null!;
 
     private string Valid => Path.Combine(_folder, "valid.yaml");
 
     public async ValueTask InitializeAsync()
     {
         File.WriteAllText(Valid, SweepFileTests.Valid);
-        _cluster = await CannedCluster.StartAsync();
+        _cluster = await FakeCluster.Start(FakeSweep.Demo(), _transfers);
+        _cluster.Devices.Add(new() { Id = "silo-0/cpu0", Silo = "silo-0", HardwareClass = "cpu avx2", TrialId = "demo/0" });
+        _cluster.Devices.Add(new() { Id = "silo-0/cpu1" });
+        _cluster.Servers.Add(new() { Name = "silo-0", Build = "1.2.3+abc", Devices = 2 });
+        _cluster.Servers.Add(new() { Name = "gate", Build = "1.2.3+def" });
+        _cluster.Warnings.Add("the certificate silo.crt expires in 12 days, on 2027-01-02; replace it before then");
     }
 
     public async ValueTask DisposeAsync()
@@ -186,8 +193,8 @@ public sealed class CommandTests : IAsyncLifetime
         _cluster.Next = sweep =>
             sweep.Status.Trials[0].Step switch
             {
-                100 => CannedCluster.With(sweep, State.Running, 150),
-                150 => CannedCluster.With(sweep, State.Succeeded, 200),
+                100 => FakeSweep.With(sweep, State.Running, 150),
+                150 => FakeSweep.With(sweep, State.Succeeded, 200),
                 _ => null,
             };
         var call = await CallAsync(["watch", "demo"]);
@@ -204,7 +211,7 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task Watch_of_a_failed_sweep_ends_with_1_and_json_is_a_line_for_each_revision()
     {
-        _cluster.Next = sweep => CannedCluster.With(sweep, State.Failed, 150);
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Failed, 150);
         var call = await CallAsync(["watch", "demo", "--output", "json"]);
 
         Assert.Equal(1, call.Code);
@@ -221,6 +228,11 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task Extend_prints_the_new_limits()
     {
+        _cluster.Revise("demo", sweep =>
+        {
+            sweep.Spec.Limits = new() { MaxTrials = 12 };
+            sweep.Spec.Resources = new();
+        });
         var call = await CallAsync(["extend", "demo", "--trials", "50", "--hours", "8.5", "--priority", "3"]);
         Assert.Equal((0, "limits: {max_trials: 62, max_hours: 8.5}; priority: 3"), (call.Code, call.LastLine));
     }
@@ -251,11 +263,11 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task Sweeps_that_have_ended_cannot_be_stopped_or_resumed()
     {
-        _cluster.Change(sweep => CannedCluster.With(sweep, State.Succeeded, 200));
+        _cluster.Change(sweep => FakeSweep.With(sweep, State.Succeeded, 200));
         Assert.Mentions((await CallAsync(["resume", "demo"])).Out, "demo", "succeeded", "nothing");
         Assert.Mentions((await CallAsync(["stop", "demo/0"])).Out, "demo/0", "nothing");
         Assert.Empty(_cluster.Calls);
-        _cluster.Change(sweep => CannedCluster.With(sweep, State.Stopped, 150));
+        _cluster.Change(sweep => FakeSweep.With(sweep, State.Stopped, 150));
         Assert.Mentions((await CallAsync(["stop", "demo"])).Out, "demo", "nothing");
         await CallAsync(["resume", "demo"]);
         Assert.Equal(["resume demo"], _cluster.Calls);
@@ -298,11 +310,12 @@ public sealed class CommandTests : IAsyncLifetime
     public async Task A_checkpoint_is_downloaded_whole_and_verified()
     {
         byte[] weights = [.. Enumerable.Range(0, 2500).Select(i => (byte)i)];
-        _cluster.AddFile($"demo/{Checkpoint}/weights.safetensors", weights);
-        _cluster.AddFile($"demo/{Checkpoint}/manifest.json", [1, 2, 3]);
+        _transfers.AddFile($"demo/{Checkpoint}/weights.safetensors", weights);
+        _transfers.AddFile($"demo/{Checkpoint}/manifest.json", [1, 2, 3]);
         var call = await CallAsync(["download", "demo/0", "--to", _folder]);
         Assert.Equal(0, call.Code);
-        Assert.Equal([$"download demo {Checkpoint}"], _cluster.Calls);
+        Assert.Equal([$"download demo {Checkpoint}"], _transfers.Calls);
+        Assert.Empty(_cluster.Calls);
         Assert.Equal(weights, File.ReadAllBytes(Path.Combine(_folder, "step-000100-e1", "weights.safetensors")));
         Assert.Equal([1, 2, 3], File.ReadAllBytes(Path.Combine(_folder, "step-000100-e1", "manifest.json")));
         Assert.Equal(1, (await CallAsync(["download", "demo@100", "--to", _folder])).Code); // the files already exist
@@ -313,8 +326,8 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(true, 1)]
     public async Task A_download_names_what_it_lacks_and_keeps_the_rest(bool isLost, int code)
     {
-        _cluster.AddFile("demo/spec.yaml", [1]);
-        _cluster.Files.Add(
+        _transfers.AddFile("demo/spec.yaml", [1]);
+        _transfers.Files.Add(
             (
                 new FileChunk
                 {
@@ -337,12 +350,12 @@ public sealed class CommandTests : IAsyncLifetime
         var name = $".uploads/{Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData([1]))}.pt2";
         Directory.CreateDirectory(Path.Combine(_folder, ".uploads"));
         File.WriteAllBytes(Path.Combine(_folder, name), [0]);
-        _cluster.AddFile("demo/spec.yaml", [1]);
-        _cluster.AddFile(name, [2]);
+        _transfers.AddFile("demo/spec.yaml", [1]);
+        _transfers.AddFile(name, [2]);
         Assert.Equal(1, (await CallAsync(["download", "demo", "--to", _folder])).Code);
 
-        _cluster.Files.RemoveAt(1);
-        _cluster.AddFile(name, [1]);
+        _transfers.Files.RemoveAt(1);
+        _transfers.AddFile(name, [1]);
         Assert.Equal(0, (await CallAsync(["download", "demo", "--to", _folder])).Code);
         Assert.Equal([1], File.ReadAllBytes(Path.Combine(_folder, name)));
     }
@@ -350,6 +363,7 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task A_picture_stays_in_the_named_folder_and_replaces_nothing()
     {
+        _cluster.Picture = _ => new() { File = "../step-000100.png", Data = ByteString.CopyFrom(1, 2, 3) };
         string[] download = ["download", "demo/0", "--picture", "--to", _folder, "-o", "json"];
         var path = (string)JsonNode.Parse((await CallAsync(download)).LastLine)!["path"]!;
         Assert.Equal(Path.Combine(_folder, "step-000100.png"), path);
@@ -364,7 +378,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData($"demo/{Checkpoint}/weights.safetensors", "00")]
     public async Task A_bad_download_gives_no_checkpoint(string name, string? sha256)
     {
-        _cluster.AddFile(name, [1, 2, 3], sha256);
+        _transfers.AddFile(name, [1, 2, 3], sha256);
         var target = Path.Combine(_folder, "downloads");
         var call = await CallAsync(["download", "demo/0", "--to", target]);
         Assert.Equal(1, call.Code);

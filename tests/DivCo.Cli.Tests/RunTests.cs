@@ -13,14 +13,14 @@ namespace DivCo.Cli.Tests;
 public sealed class RunTests : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();
-    private CannedCluster _cluster = null!;
+    private FakeCluster _cluster = null!;
 
     private string Results => Path.Combine(_folder, "results");
 
     public async ValueTask InitializeAsync()
     {
         File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
-        _cluster = await CannedCluster.StartAsync();
+        _cluster = await FakeCluster.Start(FakeSweep.Demo());
         _cluster.Listed = [];
         Script(
             """
@@ -42,7 +42,7 @@ public sealed class RunTests : IAsyncLifetime
     [Fact]
     public async Task The_last_line_of_json_has_every_trial_and_no_process_is_left()
     {
-        _cluster.Next = sweep => CannedCluster.With(sweep, State.Succeeded, 200);
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
         var call = await RunAsync(TestContext.Current.CancellationToken, "--processes", "2", "--output", "json");
 
         Assert.Equal(0, call.Code);
@@ -67,8 +67,8 @@ public sealed class RunTests : IAsyncLifetime
     [Fact]
     public async Task A_stopped_sweep_of_the_same_id_goes_on()
     {
-        _cluster.Change(sweep => CannedCluster.With(sweep, State.Stopped, 100));
-        _cluster.Next = sweep => CannedCluster.With(sweep, State.Succeeded, 200);
+        _cluster.Change(sweep => FakeSweep.With(sweep, State.Stopped, 100));
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
         var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "again");
 
         Assert.Equal(0, call.Code);
@@ -86,7 +86,7 @@ public sealed class RunTests : IAsyncLifetime
             Other("mine", State.Queued),
             Other("waiting", State.Queued),
         ];
-        _cluster.Next = sweep => CannedCluster.With(sweep, State.Succeeded, 200);
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
         var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "mine");
 
         Assert.Equal(0, call.Code);
@@ -97,11 +97,11 @@ public sealed class RunTests : IAsyncLifetime
     [Fact]
     public async Task A_sweep_that_is_still_stopping_is_awaited_and_goes_on()
     {
-        _cluster.Change(sweep => CannedCluster.With(sweep, State.Stopping, 100));
+        _cluster.Change(sweep => FakeSweep.With(sweep, State.Stopping, 100));
         _cluster.Next = sweep =>
             sweep.Status.State == State.Stopping
-                ? CannedCluster.With(sweep, State.Stopped, 100)
-                : CannedCluster.With(sweep, State.Succeeded, 200);
+                ? FakeSweep.With(sweep, State.Stopped, 100)
+                : FakeSweep.With(sweep, State.Succeeded, 200);
         var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "again");
 
         Assert.Equal(0, call.Code);
@@ -217,8 +217,8 @@ public sealed class RunTests : IAsyncLifetime
             }
 
             return Lines("pids").Length == 1
-                ? CannedCluster.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1)
-                : CannedCluster.With(sweep, State.Succeeded, 200);
+                ? FakeSweep.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1)
+                : FakeSweep.With(sweep, State.Succeeded, 200);
         };
         var call = await RunAsync(TestContext.Current.CancellationToken);
 
@@ -408,7 +408,7 @@ public sealed class RunTests : IAsyncLifetime
     }
 
     private Sweep Other(string id, State state) =>
-        CannedCluster.With(new Sweep(_cluster.Sweep) { Id = id }, state, 100);
+        FakeSweep.With(new Sweep(_cluster.Sweep) { Id = id }, state, 100);
 
     private string[] Lines(string file) => File.ReadAllLines(Path.Combine(_folder, file));
 

@@ -13,7 +13,7 @@ public sealed class SweepFollowerTests
     [Fact]
     public async Task The_time_limit_starts_at_the_first_failure_not_at_the_last_update()
     {
-        await using var cluster = await CannedCluster.StartAsync();
+        await using var cluster = await FakeCluster.Start(FakeSweep.Demo());
         await using var sweeps = new SweepFollower("demo", () => [cluster.Address], Credentials.None, _timeout, _time)
             .FollowAsync(TestContext.Current.CancellationToken)
             .GetAsyncEnumerator(TestContext.Current.CancellationToken);
@@ -31,7 +31,7 @@ public sealed class SweepFollowerTests
                 await Task.Delay(10, TestContext.Current.CancellationToken);
             }
 
-            cluster.Change(sweep => CannedCluster.With(sweep, State.Running, step));
+            cluster.Change(sweep => FakeSweep.With(sweep, State.Running, step));
             Assert.True(await next);
             Assert.Equal(step, sweeps.Current.Status.Trials[0].Step);
         }

@@ -12,7 +12,7 @@ namespace DivCo.Cli.Tests.Verification;
 public sealed class VerifyTests : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();
-    private CannedCluster _cluster = null!;
+    private FakeCluster _cluster = null!;
 
     /// <summary>Returns the weights of a run, given the arguments of its last server.</summary>
     private Func<string, byte[]> _weights = _ => [1, 2, 3];
@@ -23,7 +23,7 @@ public sealed class VerifyTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
-        _cluster = await CannedCluster.StartAsync();
+        _cluster = await FakeCluster.Start(FakeSweep.Demo());
         _cluster.Listed = [];
         _cluster.Next = Train;
         Script();
@@ -121,7 +121,7 @@ public sealed class VerifyTests : IAsyncLifetime
     {
         _cluster.Next = sweep =>
         {
-            sweep = CannedCluster.With(sweep, State.Failed, 1);
+            sweep = FakeSweep.With(sweep, State.Failed, 1);
             sweep.Status.Trials[0].Reason = "out of memory";
             return sweep;
         };
@@ -217,10 +217,10 @@ public sealed class VerifyTests : IAsyncLifetime
         )
         {
             Kill(toKill);
-            return CannedCluster.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1);
+            return FakeSweep.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1);
         }
 
-        var stopped = CannedCluster.With(sweep, State.Stopped, int.Parse(After(servers[^1], "--stop-after-step")!));
+        var stopped = FakeSweep.With(sweep, State.Stopped, int.Parse(After(servers[^1], "--stop-after-step")!));
         var checkpoint = stopped.Status.Trials[0].Checkpoint;
         var weights = _weights(servers[^1]);
         checkpoint.Path = _folder;

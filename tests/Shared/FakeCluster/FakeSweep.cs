@@ -3,9 +3,9 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Board.Tests;
+namespace DivCo.Tests;
 
-/// <summary>Fake sweep over three settings: one matters a lot, one a little, and one not at all.</summary>
+/// <summary>Sweeps for a <see cref="FakeCluster"/>.</summary>
 internal static class FakeSweep
 {
     public const int Steps = 1500,
@@ -13,6 +13,81 @@ internal static class FakeSweep
 
     private static readonly DateTimeOffset _start = new(2026, 11, 23, 12, 0, 0, TimeSpan.Zero);
 
+    /// <summary>Returns the sweep "demo", whose only trial is half done.</summary>
+    public static Sweep Demo() =>
+        new()
+        {
+            Id = "demo",
+            Spec = new SweepSpec
+            {
+                Name = "demo",
+                Trial = new TrialSpec { BatchSize = 32 },
+            },
+            Status = new SweepStatus
+            {
+                State = State.Running,
+                Reason = "1 of 1 trials running",
+                Revision = 3,
+                SubmittedAt = Timestamp.FromDateTimeOffset(new(2026, 11, 23, 12, 0, 0, TimeSpan.Zero)),
+                Best = "demo/0",
+                Results = "/results/demo",
+                SubmittedBy = "alice",
+                Team = "vision",
+                TimeSpent = new TimeSpent
+                {
+                    Queued = 900,
+                    Training = 2700,
+                    DeviceSeconds = 5400,
+                },
+                Trials =
+                {
+                    new Trial
+                    {
+                        Id = "demo/0",
+                        State = State.Running,
+                        Step = 100,
+                        Steps = 200,
+                        Parameters = { ["tau"] = Value.ForNumber(0.5) },
+                        Metrics =
+                        {
+                            ["loss_d"] = 1.25,
+                            ["loss_g"] = double.NaN,
+                            ["samples_per_s"] = 64,
+                            ["diversity"] = 0.31,
+                        },
+                        Devices = { "silo-0/cpu0" },
+                        Sample = "/results/demo/trials/0/samples/step-000100.png",
+                        Checkpoint = new Checkpoint
+                        {
+                            TrialId = "demo/0",
+                            Name = "step-000100-e1",
+                            Path = "/results/demo/trials/0/checkpoints/step-000100-e1",
+                            Step = 100,
+                            Epoch = 1,
+                            WeightsSha256 = "aa",
+                            StateSha256 = "bb",
+                            Metrics = { ["diversity"] = 0.31 },
+                        },
+                    },
+                },
+            },
+        };
+
+    /// <summary>Puts a sweep and all its trials into a state.</summary>
+    public static Sweep With(Sweep sweep, State state, int step)
+    {
+        sweep.Status.State = state;
+        sweep.Status.Reason = $"the sweep {state}";
+        foreach (var trial in sweep.Status.Trials)
+        {
+            trial.State = state;
+            trial.Step = step;
+        }
+
+        return sweep;
+    }
+
+    /// <summary>Returns a sweep over three settings: one matters a lot, one a little, and one not at all.</summary>
     /// <param name="running">Number of running trials. The same number of queued trials follows them at the end of the list.</param>
     public static Sweep Create(string id, int trials, int running = 2, bool withWords = false)
     {
