@@ -46,7 +46,8 @@ internal static class CompressedJson
         }
 
         // Reserve one place for the last item, which is always returned.
-        var (last, places) = (items.Count - 1, most - 1);
+        var last = items.Count - 1;
+        var places = most - 1;
         var every = (last + places - 1) / places;
         return [.. items.Where((_, i) => i % every == 0 || i == last)];
     }

@@ -59,7 +59,8 @@ public static class Login
         board.MapPost("login", async (HttpContext call) =>
         {
             var form = await Routes.ReadForm(call);
-            var (token, to) = (form["token"].ToString().Trim(), form["to"].ToString());
+            var token = form["token"].ToString().Trim();
+            var to = form["to"].ToString();
             if (form["key"].ToString() is { Length: > 0 } key)
             {
                 return await Redeem(call, key, to);

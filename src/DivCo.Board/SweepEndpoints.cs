@@ -34,7 +34,9 @@ internal static class SweepEndpoints
     /// <param name="metrics">Metrics that have a column in the page's table, separated by commas.</param>
     public static IResult Updates(HttpContext call, Api cluster, string id, ulong after, string metrics)
     {
-        var (seen, best, mayAct) = (0UL, (IReadOnlyList<Trial>)[], (bool?)null);
+        var seen = 0UL;
+        IReadOnlyList<Trial> best = [];
+        bool? mayAct = null;
         IReadOnlyList<Trial> problemTrials = [];
         return Live.Stream(call, async () =>
         {

@@ -31,7 +31,10 @@ internal static class TrialEndpoints
     /// <param name="after">The last step for which the page has all metrics.</param>
     public static IResult Updates(HttpContext call, Api cluster, string id, int trial, int after)
     {
-        var (name, revision, mayAct, sweep) = ($"{id}/{trial}", ulong.MaxValue, (bool?)null, (Sweep?)null);
+        var name = $"{id}/{trial}";
+        var revision = ulong.MaxValue;
+        bool? mayAct = null;
+        Sweep? sweep = null;
         List<SseItem<string>> parts = [];
         return Live.Stream(call, async () =>
         {
@@ -66,10 +69,8 @@ internal static class TrialEndpoints
                 Live.Data("samples", await Steps(cluster, name)),
                 Live.Data("history", History(reports, now)),
             ];
-            (revision, after) = (
-                now.Revision,
-                reports.LastOrDefault(report => report.Metrics.ContainsKey(sweep.Spec.Metric.Name))?.Step ?? after
-            );
+            revision = now.Revision;
+            after = reports.LastOrDefault(report => report.Metrics.ContainsKey(sweep.Spec.Metric.Name))?.Step ?? after;
             return [facts, .. parts];
         });
     }

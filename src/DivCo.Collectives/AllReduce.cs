@@ -156,8 +156,12 @@ internal sealed class AllReduce<T>(
     /// <summary>Returns left + right. Reuses the memory of one of them if this rank may overwrite it.</summary>
     private Payload Add(Payload left, Payload right)
     {
-        var sum =
-            (left.IsWritable, right.IsWritable) switch { (true, _) => left, (_, true) => right, _ => Payload.Rent(left.Length) };
+        var sum = (left.IsWritable, right.IsWritable) switch
+        {
+            (true, _) => left,
+            (_, true) => right,
+            _ => Payload.Rent(left.Length),
+        };
         using var readingLeft = BeginReading(left);
         using var readingRight = BeginReading(right);
         TensorPrimitives.Add<T>(left.As<T>(), right.As<T>(), sum.As<T>());

@@ -89,7 +89,8 @@ public sealed partial class Communicator : IDisposable
         where T : unmanaged, INumber<T>
     {
         ranks ??= [.. Enumerable.Range(0, Size).Select(rank => (rank, ShardRanges.For(totalShards, Size, rank)))];
-        var (shards, length) = (ranks.Single(each => each.Rank == Rank).Shards, result.Length);
+        var shards = ranks.Single(each => each.Rank == Rank).Shards;
+        var length = result.Length;
         if (
             !own.Select(each => each.Node).SequenceEqual(ReductionTree.Decompose(shards))
             || own.Any(each => !each.Sum.IsEmpty && each.Sum.Length != length)
@@ -136,7 +137,8 @@ public sealed partial class Communicator : IDisposable
         Func<int, int> lengthOf
     )
     {
-        var (gather, own) = (new Gather<float>(_channel), ShardRanges.For(grid.Count, Size, Rank));
+        var gather = new Gather<float>(_channel);
+        var own = ShardRanges.For(grid.Count, Size, Rank);
         foreach (var slice in Enumerable.Range(own.Start, own.Count).Select(grid.SliceOf).Distinct())
         {
             var shards = Enumerable.Range(grid.Slice(slice).Start, grid.Negatives);
@@ -164,7 +166,8 @@ public sealed partial class Communicator : IDisposable
     /// <exception cref="ArgumentException">The record has the wrong length.</exception>
     public IReadOnlyList<byte[]> GatherRecords(Operation operation, byte[] own, Func<int, int> lengthOf)
     {
-        var (gather, ranks) = (new Gather<byte>(_channel), Enumerable.Range(0, Size).ToArray());
+        var gather = new Gather<byte>(_channel);
+        var ranks = Enumerable.Range(0, Size).ToArray();
         Array.ForEach(ranks, rank => gather.Add(rank, owner: rank, readers: ranks, lengthOf(rank), own));
         var records = Run(Collective.GatherRecords, operation, gather.Run);
         return Array.ConvertAll(ranks, rank => records[rank]);
@@ -234,13 +237,15 @@ public sealed partial class Communicator : IDisposable
     /// <summary>Records the duration and traffic of the collective.</summary>
     private void End(Collective collective)
     {
-        var (took, waited) = (Stopwatch.GetElapsedTime(_started), _mailbox.Waited - _waitedBefore);
+        var took = Stopwatch.GetElapsedTime(_started);
+        var waited = _mailbox.Waited - _waitedBefore;
         _whole += took;
         ExchangeTelemetry.RecordDuration(collective, took, waited);
         var bytes = 0L;
         for (var rank = 0; rank < _linkTags.Length; rank++)
         {
-            var (sent, taken) = (_channel.Sent[rank], _channel.Taken[rank]);
+            var sent = _channel.Sent[rank];
+            var taken = _channel.Taken[rank];
             ExchangeTelemetry.RecordBytes(_linkTags[rank], sent, taken);
             bytes += sent + taken;
         }

@@ -77,7 +77,8 @@ internal sealed class Gather<T>(PeerChannel channel)
     /// <summary>Validates a message, and returns the memory for its payload.</summary>
     private Span<byte> FindPlace(int from, PeerMessage message)
     {
-        var (number, piece) = (message.Node.Start, message.Chunk);
+        var number = message.Node.Start;
+        var piece = message.Chunk;
         if (
             message is not { Kind: MessageKind.Piece, Node.Size: 1 }
             || !_buffers.TryGetValue(number, out var buffer)

@@ -55,10 +55,8 @@ public static class GradientExchangeHosting
     /// <summary>Maps the gRPC services divco.exchange.v1.GradientExchange and StateExchange.</summary>
     public static GrpcServiceEndpointConventionBuilder MapGradientExchange(this IEndpointRouteBuilder endpoints)
     {
-        var (hub, log) = (
-            endpoints.ServiceProvider.GetRequiredService<ExchangeHub>(),
-            endpoints.ServiceProvider.GetRequiredService<ILogger<ExchangeHub>>()
-        );
+        var hub = endpoints.ServiceProvider.GetRequiredService<ExchangeHub>();
+        var log = endpoints.ServiceProvider.GetRequiredService<ILogger<ExchangeHub>>();
 
         if (hub.Kill is { } kill)
         {

@@ -18,7 +18,8 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
         // 1. Find the mailbox of the receiving rank. AdmitAsync refuses outdated streams, and waits if the rank hasn't joined yet.
         var hello = await ReadHelloAsync(messages, call.CancellationToken);
         var mailbox = await hub.AdmitAsync(hello, call.CancellationToken);
-        var (quorum, from) = (mailbox.Quorum, hello.FromRank);
+        var quorum = mailbox.Quorum;
+        var from = hello.FromRank;
         if (!mailbox.StreamsOf(from).TryAdd(hello.Connection))
         {
             throw new RpcException(

@@ -31,7 +31,8 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     public async Task<IReadOnlyList<Sweep>> ListSweeps(List<string>? warnings = null)
     {
         List<Sweep> sweeps = [];
-        var (request, pages) = (new ListSweepsRequest(), 0);
+        var request = new ListSweepsRequest();
+        var pages = 0;
         do
         {
             var answer = await Sweeps.ListAsync(request, Deadline);

@@ -20,8 +20,12 @@ public sealed partial record DeviceChoice
 
     public const string AllowedForServers = Allowed + "; sim:16 (16 simulated devices; at most 1024)";
 
-    private DeviceChoice(Kind kind, int threads, IReadOnlyList<int> gpus) =>
-        (Named, Threads, Gpus) = (kind, threads, gpus);
+    private DeviceChoice(Kind kind, int threads, IReadOnlyList<int> gpus)
+    {
+        Named = kind;
+        Threads = threads;
+        Gpus = gpus;
+    }
 
     private enum Kind
     {

@@ -22,7 +22,9 @@ public sealed class ReadingScope : IDisposable
     /// <param name="cancel">Ends the reading at its next report.</param>
     public ReadingScope(Action<string> show, TimeSpan interval, CancellationToken cancel = default)
     {
-        (_show, _interval, _cancel) = (show, interval, cancel);
+        _show = show;
+        _interval = interval;
+        _cancel = cancel;
         _current.Value = this;
     }
 
@@ -50,7 +52,8 @@ public sealed class ReadingScope : IDisposable
         if (isDue)
         {
             _show(text);
-            (_isShown, _since) = (text != "", now);
+            _isShown = text != "";
+            _since = now;
         }
         else if (text == "")
         {

@@ -40,7 +40,8 @@ public static partial class SweepDocument
     /// <summary>Names the first field in which a spec differs from a file that <see cref="Write"/> has made.</summary>
     public static string DescribeDifference(string file, SweepSpec spec)
     {
-        var (old, given) = (ListFields(file), ListFields(Write(spec)));
+        var old = ListFields(file);
+        var given = ListFields(Write(spec));
         var field = given
             .Keys.Union(old.Keys)
             .FirstOrDefault(path => old.GetValueOrDefault(path) != given.GetValueOrDefault(path));

@@ -25,7 +25,9 @@ internal sealed class CheckpointRecorder : IDisposable
 
     public CheckpointRecorder(TrainingRun run)
     {
-        (_run, _state, _quorum) = (run, run.Replica.State, run.Communicator.Quorum);
+        _run = run;
+        _state = run.Replica.State;
+        _quorum = run.Communicator.Quorum;
         _device = new(TrainingTelemetry.Device, _quorum.Members[run.Communicator.Rank]);
         _trace = Activity.Current is { Recorded: true } current ? current.Context : default;
         _networks = _writer.Enqueue(() => run.Replica.Outlines);

@@ -116,14 +116,16 @@ internal sealed class ShardedEvaluation(
         catch (Exception e) when (e is not (OperationCanceledException or MemoryShortageException))
 #pragma warning restore CA1031
         {
-            (own[0], _failure) = (1, TorchError.Describe(e));
+            own[0] = 1;
+            _failure = TorchError.Describe(e);
         }
 
         state.Task.Device.ThrowIfRunShort();
         Take(calls, own);
         if (_parts.Count == 0 && _checkpoint is { } checkpoint)
         {
-            var (computed, failure) = (_results.ToArray(), _failure);
+            var computed = _results.ToArray();
+            var failure = _failure;
             _results.Clear();
             _checkpoint = null;
             results!.AddEvaluation(checkpoint, (_, leaving) =>
@@ -148,7 +150,8 @@ internal sealed class ShardedEvaluation(
         var offsets = Enumerable.Repeat(1, records.Count).ToArray();
         for (var call = 0; call < calls.Count && results is not null; call++)
         {
-            var (rank, bytes) = (call % records.Count, calls[call].Bytes(evaluation.Images.Shape));
+            var rank = call % records.Count;
+            var bytes = calls[call].Bytes(evaluation.Images.Shape);
             _results.Add(records[rank].AsSpan(offsets[rank], bytes).ToArray());
             offsets[rank] += bytes;
         }

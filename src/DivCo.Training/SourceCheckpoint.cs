@@ -34,7 +34,9 @@ public sealed class SourceCheckpoint
     /// <exception cref="CheckpointException">The checkpoint is missing, damaged or another one.</exception>
     public SourceCheckpoint(string folder, string origin, TrainingConfig config, Dataset dataset)
     {
-        (_folder, _config, _dataset) = (folder, config, dataset);
+        _folder = folder;
+        _config = config;
+        _dataset = dataset;
         _manifest = CheckpointReader.ReadManifest(folder, null, null, anyName: true).Manifest;
         if (!OriginOf(_manifest).StartsWith(origin, StringComparison.Ordinal))
         {
@@ -105,8 +107,10 @@ public sealed class SourceCheckpoint
     /// <summary>Copies the rows that come before those of the classes, and the rows of the classes that both trials have.</summary>
     private void CopyRows(TensorRecord old, Span<float> values, long[] shape, int axis)
     {
-        var (rows, oldRows) = ((int)shape[axis], (int)old.Shape[axis]);
-        var (shared, length) = (rows - _classes.Count, (int)shape[(axis + 1)..].Aggregate(1L, (a, b) => a * b));
+        var rows = (int)shape[axis];
+        var oldRows = (int)old.Shape[axis];
+        var shared = rows - _classes.Count;
+        var length = (int)shape[(axis + 1)..].Aggregate(1L, (a, b) => a * b);
         for (var row = 0; row < rows; row++)
         {
             var oldClass = row < shared ? 0 : _oldClasses.IndexOf(_classes[row - shared]);
@@ -130,7 +134,9 @@ public sealed class SourceCheckpoint
         {
             _ when _config.Step is not null => null,
             "generator.layer1.weight" when _config.Model.Generator is null => 0,
-            "discriminator.layer1.weight" when _config.Model.Discriminator is null => 1,
+            "discriminator.layer1.weight"
+                when _config.Model is { Discriminator: null, Architecture: NetworkArchitecture.Dcgan } => 1,
+            "discriminator.classes.weight" when _config.Model.Discriminator is null => 0,
             _ => null,
         };
 
@@ -144,7 +150,8 @@ public sealed class SourceCheckpoint
     /// </summary>
     private int? FindClassAxis(TensorSpec tensor, TensorRecord old)
     {
-        var (added, shape) = (_classes.Count - _oldClasses.Count, tensor.Shape);
+        var added = _classes.Count - _oldClasses.Count;
+        var shape = tensor.Shape;
         var network = tensor.Name.StartsWith("generator.", StringComparison.Ordinal)
             ? _config.Model.Generator
             : _config.Model.Discriminator;

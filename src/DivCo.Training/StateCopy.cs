@@ -16,7 +16,8 @@ internal sealed class StateCopy : IDisposable
     /// <summary>Allocates the memory for a state of this trial.</summary>
     public StateCopy(TrainingState state)
     {
-        var (weights, moments) = (Allocate(state.Weights), Allocate(state.Moments));
+        var weights = Allocate(state.Weights);
+        var moments = Allocate(state.Moments);
         _tensors = [.. weights.Concat(moments).Select(group => group.Tensors)];
         Canonical = new CanonicalState(new CanonicalFile(weights), new CanonicalFile(moments));
 

@@ -130,5 +130,9 @@ internal sealed class StepMetrics(
     }
 
     /// <summary>Restarts the measurement of the speed with the next step.</summary>
-    public void RestartPace() => (_elapsed, _steps) = (0, 0);
+    public void RestartPace()
+    {
+        _elapsed = 0;
+        _steps = 0;
+    }
 }

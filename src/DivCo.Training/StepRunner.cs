@@ -34,7 +34,8 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
     /// </exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
-        var (wantsStop, agreed) = (false, (bool?)null);
+        var wantsStop = false;
+        bool? agreed = null;
         var hooks = new StepHooks(Communicate, Commit);
         Device.ThrowIfRunShort();
         var graph = state.Next == 0 ? _graphs?.Find() : null;

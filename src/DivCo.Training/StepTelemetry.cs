@@ -34,13 +34,11 @@ internal sealed class StepTelemetry : IDisposable
         Func<TimeSpan> checkpointWait
     )
     {
-        (_run, _task, _hiddenExchange, _checkpointWait, _first) = (
-            run,
-            task,
-            hiddenExchange,
-            checkpointWait,
-            run.Replica.Step
-        );
+        _run = run;
+        _task = task;
+        _hiddenExchange = hiddenExchange;
+        _checkpointWait = checkpointWait;
+        _first = run.Replica.Step;
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
         _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
@@ -62,7 +60,8 @@ internal sealed class StepTelemetry : IDisposable
             _run.Communicator.IsTraced = _span is not null;
         }
 
-        (_before, _began) = (Now, Stopwatch.GetTimestamp());
+        _before = Now;
+        _began = Stopwatch.GetTimestamp();
     }
 
     public void EndStep()
@@ -73,11 +72,9 @@ internal sealed class StepTelemetry : IDisposable
         // If the device was computing while the ranks exchanged data, this time counts as computing. Subtract it from the waiting time and, if that
         // isn't enough, from the exchange time.
         var hiddenWait = spent.Hidden < spent.Wait ? spent.Hidden : spent.Wait;
-        var (data, exchange, wait) = (
-            spent.Data.TotalSeconds,
-            (spent.Exchange - (spent.Hidden - hiddenWait)).TotalSeconds,
-            (spent.Wait - hiddenWait).TotalSeconds
-        );
+        var data = spent.Data.TotalSeconds;
+        var exchange = (spent.Exchange - (spent.Hidden - hiddenWait)).TotalSeconds;
+        var wait = (spent.Wait - hiddenWait).TotalSeconds;
         var compute = Math.Max(0, whole - data - exchange - wait);
         TrainingTelemetry.Steps.Record(whole, _device);
         TrainingTelemetry.Phases.Record(data, _device, _data);
@@ -96,7 +93,8 @@ internal sealed class StepTelemetry : IDisposable
                 .SetTag("divco.exchange_s", exchange)
                 .SetTag("divco.wait_s", wait)
                 .Dispose();
-            (_span, _run.Communicator.IsTraced) = (null, false);
+            _span = null;
+            _run.Communicator.IsTraced = false;
         }
     }
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training;
@@ -90,7 +89,9 @@ public static class TrainingLoop
     )
     {
         TorchRuntime.EnterThread();
-        var (config, state, communicator) = (run.Replica.Config, run.Replica.State, run.Communicator);
+        var config = run.Replica.Config;
+        var state = run.Replica.State;
+        var communicator = run.Communicator;
         using var steps = new StepRunner(state, communicator, run.ActivationMemory);
         if (run.UsesGraphs)
         {
@@ -105,7 +106,8 @@ public static class TrainingLoop
         );
         using var telemetry = new StepTelemetry(run, state.Task, () => steps.HiddenExchange, Waited);
         var metrics = new StepMetrics(config.BatchSize, () => state.Losses);
-        var (stop, end) = (false, Math.Min(run.EndsAfter ?? config.Steps, config.Steps));
+        var stop = false;
+        var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
         if (isFirst)
         {
             CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
@@ -173,7 +175,8 @@ public static class TrainingLoop
             telemetry.EndStep();
         }
 
-        var (waited, flushing) = (Waited(), Stopwatch.GetTimestamp());
+        var waited = Waited();
+        var flushing = Stopwatch.GetTimestamp();
         recorder?.Flush(abort);
         results?.Wait(unfinished: 0, abort);
         var flushed = isFirst ? Stopwatch.GetElapsedTime(flushing) : TimeSpan.Zero;
@@ -254,32 +257,5 @@ public static class TrainingLoop
         }
 
         return found;
-    }
-}
-
-/// <summary>Thrown when a loss becomes NaN or infinite. The weights can't recover, and a retry would diverge at the same step.</summary>
-public sealed class DivergedException(string message) : Exception(message)
-{
-    /// <summary>Throws if a loss of a step isn't finite.</summary>
-    /// <exception cref="DivergedException">A loss isn't finite. The message names all such losses, the step and what to change.</exception>
-    internal static void ThrowIfAny(int step, IReadOnlyDictionary<string, double> losses, TrainingConfig config)
-    {
-        var names = losses.Keys.Where(name => !double.IsFinite(losses[name])).ToList();
-        if (names.Count == 0)
-        {
-            return;
-        }
-
-        var others = names.Count > 1 ? $" (not finite either: {string.Join(", ", names.Skip(1))})" : "";
-        var advice = config.Step is null
-            ? FormattableString.Invariant(
-                $"lower optimizer.lr (now {config.Optimizer.LearningRate}) or the weights of the losses"
-            )
-            : "check the roots, logarithms and divisions in the step, lower optimizers.NAME.lr, or set optimizers.NAME.clip";
-        throw new DivergedException(
-            FormattableString.Invariant(
-                $"{names[0]} became {(double.IsNaN(losses[names[0]]) ? "NaN" : "infinite")} at step {step}{others}: the training has diverged; {advice}"
-            )
-        );
     }
 }

@@ -37,7 +37,9 @@ public sealed class TrainingReplica : IDisposable
     /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
     public TrainingReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
-        (Config, Dataset, Device) = (config, dataset, device.WithPrecision(config.Precision));
+        Config = config;
+        Dataset = dataset;
+        Device = device.WithPrecision(config.Precision);
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
         _state = new TrainingState(TaskCatalog.CreateAny(config, dataset, Device), config.Optimizer);
@@ -147,7 +149,9 @@ public sealed class TrainingReplica : IDisposable
     {
         TorchRuntime.EnterThread();
         _state.Reset(Config.Seed);
-        (_isFilled, _loadedUpdates, IsInexact) = (true, -1, false);
+        _isFilled = true;
+        _loadedUpdates = -1;
+        IsInexact = false;
         RecentReports = [];
     }
 
@@ -208,7 +212,8 @@ public sealed class TrainingReplica : IDisposable
         });
         _state.SetProgress(updates, latest.Losses);
         RecentReports = latest.Reports;
-        (_loadedUpdates, IsInexact) = (-1, latest.IsInexact);
+        _loadedUpdates = -1;
+        IsInexact = latest.IsInexact;
     }
 
     /// <summary>Returns the object that evaluates the states of this replica. The first call creates it, and later runs reuse it.</summary>

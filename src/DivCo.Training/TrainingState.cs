@@ -258,10 +258,8 @@ internal sealed class TrainingState : IDisposable
 
         for (var i = 0; i < layout.Tensors.Count; i++)
         {
-            var (kept, given) = (
-                tensors.Buffer.narrow(0, layout.Offsets[i], layout.Tensors[i].Length),
-                mean.narrow(0, layout.Offsets[i], layout.Tensors[i].Length)
-            );
+            var kept = tensors.Buffer.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
+            var given = mean.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
             _ = layout.Tensors[i].Update switch
             {
                 StateUpdate.Sum => kept.add_(given, Layers.One),

@@ -3,6 +3,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Tasks.Paired;
@@ -33,7 +34,8 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
             return EstimateStep(step);
         }
 
-        var (model, weights) = (config.Model, CountWeights(config));
+        var model = config.Model;
+        var weights = CountWeights(config);
         var averaged = config.Optimizer.Average > 0 ? weights[0] : 0;
         var contrasts = config.Terms.Any(term => term.Name == ContrastiveLoss.Name);
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
@@ -109,13 +111,13 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     private static long[] CountWeights(TrainingConfig config)
     {
         var model = config.Model;
-        if (model.Generator is not null || (config.Unpaired is null && config.Paired is null))
+        if (config.IsAlternating)
         {
             return
             [
-                CountExported(model.Generator) ?? new Tasks.ClassConditional.Generator(model, 1).Parameters.Parameters,
+                CountExported(model.Generator) ?? AlternatingNetworks.CreateGenerator(model, 1).Parameters.Parameters,
                 CountExported(model.Discriminator)
-                    ?? new Tasks.ClassConditional.Discriminator(model, 1).Parameters.Parameters,
+                    ?? AlternatingNetworks.CreateDiscriminator(model, 1).Parameters.Parameters,
             ];
         }
 
@@ -126,11 +128,9 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
         TensorLayout[] Paired()
         {
-            var (generator, discriminator) = (
-                new UNet(model).Parameters,
-                new PatchDiscriminator(model, "", model.Channels).Parameters
-            );
-            return config.Paired!.Architecture == PairedArchitecture.Pix2Pix
+            var generator = new UNet(model).Parameters;
+            var discriminator = new PatchDiscriminator(model, "", model.Channels).Parameters;
+            return config.Model.Architecture == NetworkArchitecture.Pix2Pix
                 ? [generator, discriminator]
                 : [generator, discriminator, discriminator, new ResNetEncoder(model).Parameters];
         }

@@ -23,7 +23,19 @@ public sealed class FolderOrderTests
             "Config",
             "Rules",
         ],
-        ["DivCo.Cluster"] = ["Server", "Commands", "Sweeps", "Results", "Trials", "Devices", "Options", "", "Storage"],
+        ["DivCo.Cluster"] =
+        [
+            "Server",
+            "Commands",
+            "Sweeps",
+            "Results",
+            "Trials",
+            "Devices",
+            "Options",
+            "",
+            "Storage",
+            "Hardware Supervision",
+        ],
         ["DivCo.Cli"] = ["", "Commands", "Verification", "LocalCluster Spec", "Connection", "Options", "Output"],
         ["DivCo.Board"] = ["", "Pages"],
     };

@@ -19,11 +19,9 @@ internal static class AllReduceBench
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (ranks, bytes, repeats) = (
-            arguments.GetValue(BenchOptions.Ranks),
-            arguments.GetValue(BenchOptions.Bytes),
-            arguments.GetValue(BenchOptions.Repeats)
-        );
+        var ranks = arguments.GetValue(BenchOptions.Ranks);
+        var bytes = arguments.GetValue(BenchOptions.Bytes);
+        var repeats = arguments.GetValue(BenchOptions.Repeats);
         var link = arguments.GetValue(BenchOptions.Link)!;
         var report = new BenchReport("allreduce");
         var isSlow = link == BenchOptions.Slow;

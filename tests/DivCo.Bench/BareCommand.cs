@@ -88,7 +88,8 @@ internal static class BareCommand
             }
 
             var seconds = new double[int.Parse(steps)];
-            var (allocated, computed) = (GC.GetTotalAllocatedBytes(precise: true), Environment.CpuUsage.TotalTime);
+            var allocated = GC.GetTotalAllocatedBytes(precise: true);
+            var computed = Environment.CpuUsage.TotalTime;
             for (var step = 0; step < seconds.Length; step++)
             {
                 cancel.ThrowIfCancellationRequested();
@@ -97,10 +98,8 @@ internal static class BareCommand
                 seconds[step] = Stopwatch.GetElapsedTime(began).TotalSeconds;
             }
 
-            (allocated, computed) = (
-                GC.GetTotalAllocatedBytes(precise: true) - allocated,
-                Environment.CpuUsage.TotalTime - computed
-            );
+            allocated = GC.GetTotalAllocatedBytes(precise: true) - allocated;
+            computed = Environment.CpuUsage.TotalTime - computed;
             using var weights = new MemoryStream();
             training.WriteWeights(weights);
             terminal.Out.WriteLine(

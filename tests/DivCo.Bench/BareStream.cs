@@ -25,7 +25,8 @@ internal sealed class BareStream : IServiceMethodProvider<BareStream>, IDisposab
 
     public BareStream(long bytes)
     {
-        (_outgoing, _incoming) = (new byte[bytes], new byte[bytes]);
+        _outgoing = new byte[bytes];
+        _incoming = new byte[bytes];
         Array.Fill(_outgoing, (byte)1);
         var pieces = new Marshaller<byte[]>(WritePiece, ReadPiece);
         _method = new(MethodType.ClientStreaming, "Bench", "Send", pieces, Marshallers.StringMarshaller);

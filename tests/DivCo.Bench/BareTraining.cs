@@ -91,7 +91,8 @@ internal sealed class BareTraining : IDisposable
                 gradients = [];
             if (output.Statistics is { } own)
             {
-                (roots, gradients) = ([own], [global.Gradient!]);
+                roots = [own];
+                gradients = [global.Gradient!];
             }
 
             if (output.Rows is { } rows)

@@ -103,7 +103,8 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
     )
     {
         var stamps = new List<(int Step, long Time, double Pace)>();
-        var (read, rest) = (0L, "");
+        var read = 0L;
+        var rest = "";
         try
         {
             while (true)
@@ -120,7 +121,8 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
                     file.Position = read;
                     using var reader = new StreamReader(file);
                     var lines = (rest + await reader.ReadToEndAsync(CancellationToken.None)).Split('\n');
-                    (read, rest) = (file.Position, lines[^1]);
+                    read = file.Position;
+                    rest = lines[^1];
                     stamps.AddRange(
                         lines[..^1]
                             .Select(line => (line, now))

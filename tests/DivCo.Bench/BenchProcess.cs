@@ -18,7 +18,8 @@ internal sealed class BenchProcess : IDisposable
 
     private BenchProcess(string name, Process process)
     {
-        (_name, _process) = (name, process);
+        _name = name;
+        _process = process;
         _errors = process.StandardError.ReadToEndAsync();
     }
 

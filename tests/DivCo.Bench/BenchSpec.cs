@@ -27,12 +27,16 @@ internal static class BenchSpec
     {
         var one = spec.Clone();
         one.Limits ??= new Limits();
-        (one.Limits.MaxTrials, one.Limits.MaxConcurrent) = (1, 1);
-        (one.EarlyTerminate, one.Confirm) = (null, null);
+        one.Limits.MaxTrials = 1;
+        one.Limits.MaxConcurrent = 1;
+        one.EarlyTerminate = null;
+        one.Confirm = null;
         one.Metrics.Clear();
         one.Resources ??= new Resources();
-        (one.Resources.Workers, one.Resources.Elastic) = (workers, null);
-        (one.Trial.Evaluation, one.Metric) = (null, null);
+        one.Resources.Workers = workers;
+        one.Resources.Elastic = null;
+        one.Trial.Evaluation = null;
+        one.Metric = null;
         one.Trial.ReportEvery = Math.Min(steps, SweepDefaults.Apply(spec).Trial.ReportEvery);
         one.Trial.Steps = one.Trial.ReportEvery + steps;
         one.Trial.Checkpoint = new CheckpointSpec { Every = one.Trial.Steps };

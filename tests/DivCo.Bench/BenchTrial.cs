@@ -1,5 +1,5 @@
 using DivCo.Cli.Output;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;

@@ -40,7 +40,8 @@ internal static class CheckpointBench
         {
             var (wait, run, written) = Train(trial, device, Path.Combine(folder.Path, $"{round}"), cancel);
             bytes = written.Manifest.Files.Values.Sum(file => file.Bytes);
-            var (write, copy) = (Write(Path.Combine(folder.Path, "plain"), bytes), Copy(bytes));
+            var write = Write(Path.Combine(folder.Path, "plain"), bytes);
+            var copy = Copy(bytes);
             if (round >= 0)
             {
                 waits.Add(wait / CheckpointsOfRun);
@@ -126,7 +127,8 @@ internal static class CheckpointBench
 
     private static double Copy(long bytes)
     {
-        var (source, copy) = (new byte[bytes], new byte[bytes]);
+        var source = new byte[bytes];
+        var copy = new byte[bytes];
         source.CopyTo(copy, 0);
         var began = Stopwatch.GetTimestamp();
         source.CopyTo(copy, 0);

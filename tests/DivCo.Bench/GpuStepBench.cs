@@ -84,7 +84,8 @@ internal static class GpuStepBench
             foreach (var (process, rounds) in measured)
             {
                 await process.SendAsync($"{steps}", cancel);
-                var (before, after) = (await CountersOf(process), await CountersOf(process));
+                var before = await CountersOf(process);
+                var after = await CountersOf(process);
                 rounds.AddRange(round < 0 ? [] : [after - before]);
             }
         }

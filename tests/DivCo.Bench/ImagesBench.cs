@@ -42,10 +42,14 @@ internal static class ImagesBench
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (report, cores) = (new BenchReport("images"), Environment.ProcessorCount);
-        var (photos, size, files) = (arguments.GetValue(Photos), arguments.GetValue(Size), arguments.GetValue(Files));
+        var report = new BenchReport("images");
+        var cores = Environment.ProcessorCount;
+        var photos = arguments.GetValue(Photos);
+        var size = arguments.GetValue(Size);
+        var files = arguments.GetValue(Files);
         using var folder = new BenchFolder();
-        var (cache, part) = ($"{folder.Path}/cache", Math.Min(photos, MaxForReferences));
+        var cache = $"{folder.Path}/cache";
+        var part = Math.Min(photos, MaxForReferences);
         using var python = BenchProcess.Start(
             "the Python references",
             arguments.GetValue(Python)!,
@@ -75,7 +79,8 @@ internal static class ImagesBench
             cancel
         );
         object[] validate = ["run", Path.Combine(AppContext.BaseDirectory, "divco"), "validate", sweep];
-        var (first, second) = (await Call(validate), await Call(validate));
+        var first = await Call(validate);
+        var second = await Call(validate);
         report.Write(
             terminal,
             new JsonObject
@@ -102,7 +107,8 @@ internal static class ImagesBench
     /// <summary>Reads every image once into batches of floats, in the order and with the mirroring of a training.</summary>
     private static void Feed(LabelledImages images, int threads)
     {
-        var (order, augmentations) = (ShardedSampler.Order(seed: 1, epoch: 0, images.Count), new AugmentationStream(1));
+        var order = ShardedSampler.Order(seed: 1, epoch: 0, images.Count);
+        var augmentations = new AugmentationStream(1);
         Parallel.For(0, threads, thread =>
         {
             var batch = new float[Batch * images.ImageLength];
@@ -116,7 +122,8 @@ internal static class ImagesBench
 
     private static Times Time(Action work)
     {
-        var (clock, used) = (Stopwatch.StartNew(), Environment.CpuUsage.TotalTime);
+        var clock = Stopwatch.StartNew();
+        var used = Environment.CpuUsage.TotalTime;
         work();
         return new Times(clock.Elapsed.TotalSeconds, (Environment.CpuUsage.TotalTime - used).TotalSeconds);
     }

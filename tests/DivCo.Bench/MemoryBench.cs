@@ -64,7 +64,8 @@ internal static class MemoryBench
         var figures = new JsonObject();
         foreach (var figure in measured.Select(one => one.Figure).Distinct())
         {
-            var (ours, theirs) = (medians.GetValueOrDefault((figure, true)), medians[(figure, false)]);
+            var ours = medians.GetValueOrDefault((figure, true));
+            var theirs = medians[(figure, false)];
             figures[figure] =
                 ours == 0
                     ? new JsonObject()
@@ -94,9 +95,11 @@ internal static class MemoryBench
     /// <summary>Trains or resumes the trial with the real training loop, and prints the same figures as <c>pix2pix.py</c>.</summary>
     public static Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (folder, resumes) = (arguments.GetValue(Folder)!, arguments.GetValue(Resume));
+        var folder = arguments.GetValue(Folder)!;
+        var resumes = arguments.GetValue(Resume);
         var trial = BenchTrial.Create(BenchSpec.Read(Path.Combine(folder, "sweep.yaml"), terminal));
-        var (checkpoints, hash) = (new CheckpointFolder(Path.Combine(folder, "checkpoints")), TrialHash.Of(trial.Spec));
+        var checkpoints = new CheckpointFolder(Path.Combine(folder, "checkpoints"));
+        var hash = TrialHash.Of(trial.Spec);
         var figures = new JsonObject();
         using var replica = new TrainingReplica(trial.Config, trial.Dataset, ComputeDevice.Cpu);
         if (resumes)

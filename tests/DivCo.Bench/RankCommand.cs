@@ -31,8 +31,10 @@ internal static class RankCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (first, held) = (arguments.GetValue(First), arguments.GetValue(RankCount));
-        var (ranks, bytes) = (arguments.GetValue(BenchOptions.Ranks), arguments.GetValue(BenchOptions.Bytes));
+        var first = arguments.GetValue(First);
+        var held = arguments.GetValue(RankCount);
+        var ranks = arguments.GetValue(BenchOptions.Ranks);
+        var bytes = arguments.GetValue(BenchOptions.Bytes);
 
         // 1. Start to listen, and print this process's address.
         var address = $"http://127.0.0.1:{FreePorts.Take()}";
@@ -75,7 +77,8 @@ internal static class RankCommand
         Answer(new { });
 
         // 3. Measure what each input line asks for.
-        var (source, copy) = (new byte[first == 0 ? bytes : 0], new byte[first == 0 ? bytes : 0]);
+        var source = new byte[first == 0 ? bytes : 0];
+        var copy = new byte[first == 0 ? bytes : 0];
         while (Console.In.ReadLine()?.Split(' ') is [var what, var count])
         {
             var times = int.Parse(count);

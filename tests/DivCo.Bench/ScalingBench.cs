@@ -13,11 +13,9 @@ internal static class ScalingBench
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (steps, repeats, processes) = (
-            arguments.GetValue(BenchOptions.Steps),
-            arguments.GetValue(BenchOptions.Repeats),
-            arguments.GetValue(BenchOptions.Processes)
-        );
+        var steps = arguments.GetValue(BenchOptions.Steps);
+        var repeats = arguments.GetValue(BenchOptions.Repeats);
+        var processes = arguments.GetValue(BenchOptions.Processes);
         int[] counts = arguments.GetValue(BenchOptions.Workers) is { Length: > 0 } asked ? asked : [1, 2];
         var report = new BenchReport("scaling");
         await using var comparison = await Comparison.StartAsync(arguments, counts, processes, terminal, cancel);

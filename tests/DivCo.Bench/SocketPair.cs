@@ -18,7 +18,9 @@ internal sealed class SocketPair : IDisposable
 
     private SocketPair(Socket socket, long bytes)
     {
-        (_socket, _outgoing, _incoming) = (socket, new byte[bytes], new byte[bytes]);
+        _socket = socket;
+        _outgoing = new byte[bytes];
+        _incoming = new byte[bytes];
         _socket.NoDelay = true;
     }
 

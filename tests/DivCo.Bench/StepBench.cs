@@ -12,7 +12,8 @@ internal static class StepBench
 {
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (steps, repeats) = (arguments.GetValue(BenchOptions.Steps), arguments.GetValue(BenchOptions.Repeats));
+        var steps = arguments.GetValue(BenchOptions.Steps);
+        var repeats = arguments.GetValue(BenchOptions.Repeats);
         var report = new BenchReport("step");
         await using var comparison = await Comparison.StartAsync(
             arguments,

@@ -28,12 +28,10 @@ internal static class SweepBench
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (trials, slots, reports, kills) = (
-            arguments.GetValue(BenchOptions.Trials),
-            arguments.GetValue(BenchOptions.Slots),
-            arguments.GetValue(BenchOptions.Reports),
-            arguments.GetValue(BenchOptions.Kills)
-        );
+        var trials = arguments.GetValue(BenchOptions.Trials);
+        var slots = arguments.GetValue(BenchOptions.Slots);
+        var reports = arguments.GetValue(BenchOptions.Reports);
+        var kills = arguments.GetValue(BenchOptions.Kills);
         var steps = (Steps + reports - 1) / reports * reports; // rounded up to a multiple of the number of reports
         var length = TimeSpan.FromMilliseconds(arguments.GetValue(BenchOptions.TrialMilliseconds));
         var ideal = length * ((trials + slots - 1) / slots);
@@ -176,7 +174,8 @@ internal static class SweepBench
     /// </summary>
     private static double Cost(List<Sample> samples, int from, int to)
     {
-        var (first, last) = (samples.Last(sample => sample.Ended <= from), samples.First(sample => sample.Ended >= to));
+        var first = samples.Last(sample => sample.Ended <= from);
+        var last = samples.First(sample => sample.Ended >= to);
         return (last.Processor - first.Processor).TotalSeconds / Math.Max(1, last.Ended - first.Ended);
     }
 
@@ -192,7 +191,8 @@ internal static class SweepBench
     /// <param name="times">Times of all reports, in ascending order.</param>
     private static int BusiestMinute(List<DateTimeOffset> times)
     {
-        var (most, first) = (0, 0);
+        var most = 0;
+        var first = 0;
         for (var last = 0; last < times.Count; last++)
         {
             while (times[last] - times[first] >= TimeSpan.FromMinutes(1))

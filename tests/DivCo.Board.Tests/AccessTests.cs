@@ -204,7 +204,8 @@ public sealed class AccessTests : IAsyncLifetime
     {
         using var idle = await LogIn("right", Origin);
         using var used = await LogIn("right", Origin);
-        var (idleCookie, usedCookie) = (CookieOf(idle), CookieOf(used));
+        var idleCookie = CookieOf(idle);
+        var usedCookie = CookieOf(used);
         for (var hour = 0; hour < 7 * 24; hour += 23)
         {
             Assert.Equal(HttpStatusCode.OK, await StatusWith(usedCookie));
@@ -230,7 +231,8 @@ public sealed class AccessTests : IAsyncLifetime
     public async Task A_session_cannot_start_another_one_and_a_key_is_not_a_session()
     {
         using var answer = await LogIn("right", Origin);
-        var (name, secret) = (CookieOf(answer).Split('=')[0], CookieOf(answer).Split('=')[1]);
+        var name = CookieOf(answer).Split('=')[0];
+        var secret = CookieOf(answer).Split('=')[1];
         using var entered = await _browser.GetAsync($"login?key={secret}", TestContext.Current.CancellationToken);
         Assert.Equal(HttpStatusCode.Unauthorized, entered.StatusCode);
 

@@ -12,7 +12,8 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
     public async Task Axes_include_trials_outside_a_narrowed_space()
     {
         var sweep = FakeSweep.Create("narrowed", 20, running: 0, withWords: true);
-        (sweep.Spec.Parameters["tau"].Min, sweep.Spec.Parameters["tau"].Max) = (0.5, 0.6);
+        sweep.Spec.Parameters["tau"].Min = 0.5;
+        sweep.Spec.Parameters["tau"].Max = 0.6;
         sweep.Spec.Parameters["objective"].Values.Clear();
         sweep.Spec.Parameters["objective"].Values.Add([Value.ForString("divco"), Value.ForString("none")]);
         Cluster.Add(sweep);

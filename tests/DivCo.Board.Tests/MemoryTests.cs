@@ -55,10 +55,12 @@ public sealed class MemoryTests
     /// </summary>
     private static long Settled()
     {
-        var (before, now) = (long.MaxValue, Held());
+        var before = long.MaxValue;
+        var now = Held();
         while (now < before)
         {
-            (before, now) = (now, Held());
+            before = now;
+            now = Held();
         }
 
         return now;

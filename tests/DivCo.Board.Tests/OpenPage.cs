@@ -11,7 +11,8 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public OpenPage(IBrowserContext context, IPage page)
     {
-        (_context, Page) = (context, page);
+        _context = context;
+        Page = page;
         page.SetDefaultTimeout(60_000);
         page.Console += (_, message) =>
         {

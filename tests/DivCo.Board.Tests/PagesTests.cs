@@ -100,7 +100,8 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     public async Task No_page_shows_an_image_distance_of_minus_zero(string path)
     {
         var sweep = FakeSweep.Create("distance", 1, running: 0);
-        (sweep.Spec.Metric.Name, sweep.Spec.Metric.Goal) = ("image_distance", "minimize");
+        sweep.Spec.Metric.Name = "image_distance";
+        sweep.Spec.Metric.Goal = "minimize";
         sweep.Status.Trials[0].Value = -0.001;
         Cluster.Add(sweep);
         await using var page = await Open(path);
@@ -123,7 +124,12 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         Assert.Equal(0, await page.Page.Locator("canvas:visible").CountAsync());
 
         // Once a trial reports values, the charts appear without a reload.
-        Cluster.Change("photos/1", trial => (trial.State, trial.Step, trial.Value) = (State.Running, 300, 0.4));
+        Cluster.Change("photos/1", trial =>
+        {
+            trial.State = State.Running;
+            trial.Step = 300;
+            trial.Value = 0.4;
+        });
         await page.Page.Locator("#parallel canvas").First.WaitForAsync();
     }
 

@@ -8,7 +8,8 @@ public sealed class PictureTests(Chromium browser) : BoardInBrowser(browser)
     {
         await using var page = await Open("sweeps/fashion-tau/4");
         var address = page.Page.Url;
-        var (before, card) = (await Width(page, "#sample"), await Width(page, "main"));
+        var before = await Width(page, "#sample");
+        var card = await Width(page, "main");
         Assert.InRange(before / card, 0.9, 1);
         await page.Page.Locator("#sample").ClickAsync();
         Assert.Equal(2 * before, await Width(page, "#sample"));

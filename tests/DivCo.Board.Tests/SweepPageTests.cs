@@ -76,7 +76,9 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
         await using var page = await Open("sweeps/young");
         Cluster.Change("young/0", trial =>
         {
-            (trial.State, trial.Step, trial.Value) = (State.Running, 10, 0.456);
+            trial.State = State.Running;
+            trial.Step = 10;
+            trial.Value = 0.456;
             trial.Metrics.Add(new Dictionary<string, double> { ["diversity"] = 0.456, ["loss_d"] = 1.25 });
         });
         await page.Page.Locator("#table td.value", new() { HasTextString = "0.456" }).WaitForAsync();

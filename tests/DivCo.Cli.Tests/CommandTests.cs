@@ -20,9 +20,24 @@ public sealed class CommandTests : IAsyncLifetime
     {
         File.WriteAllText(Valid, SweepFileTests.Valid);
         _cluster = await FakeCluster.Start(FakeSweep.Demo(), _transfers);
-        _cluster.Devices.Add(new() { Id = "silo-0/cpu0", Silo = "silo-0", HardwareClass = "cpu avx2", TrialId = "demo/0" });
+        _cluster.Devices.Add(
+            new()
+            {
+                Id = "silo-0/cpu0",
+                Silo = "silo-0",
+                HardwareClass = "cpu avx2",
+                TrialId = "demo/0",
+            }
+        );
         _cluster.Devices.Add(new() { Id = "silo-0/cpu1" });
-        _cluster.Servers.Add(new() { Name = "silo-0", Build = "1.2.3+abc", Devices = 2 });
+        _cluster.Servers.Add(
+            new()
+            {
+                Name = "silo-0",
+                Build = "1.2.3+abc",
+                Devices = 2,
+            }
+        );
         _cluster.Servers.Add(new() { Name = "gate", Build = "1.2.3+def" });
         _cluster.Warnings.Add("the certificate silo.crt expires in 12 days, on 2027-01-02; replace it before then");
     }
@@ -60,7 +75,8 @@ public sealed class CommandTests : IAsyncLifetime
     {
         _cluster.Change(sweep =>
         {
-            (sweep.Status.Trials[0].Value, sweep.Status.Trials[0].Metrics["image_distance"]) = (-0.001, -0.001);
+            sweep.Status.Trials[0].Value = -0.001;
+            sweep.Status.Trials[0].Metrics["image_distance"] = -0.001;
             return sweep;
         });
         var call = await CallAsync(["get", "demo"]);

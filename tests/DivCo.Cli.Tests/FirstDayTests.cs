@@ -110,6 +110,6 @@ public sealed class FirstDayTests : IDisposable
     private static string Write(string name, string path, FolderGuess guess)
     {
         var size = TrainingSize.Choose(DatasetKinds.TaskOf(guess.Kind), guess.Images, 32, 1, hours: 1, onGpu: false);
-        return FirstSweep.Write(name, path, guess, size, new([], []), hasGpus: false);
+        return FirstSweep.Write(name, path, new(path, guess, size, new([], []), HasGpus: false));
     }
 }

@@ -210,7 +210,8 @@ public sealed class GenerateTests : IDisposable
         File.WriteAllText(At("results/demo/sweep.json"), ResultsJson.Write(sweep));
         string[] options = ["--results", At("results"), "--count", "1"];
 
-        var (last, best) = (await Generate("demo", options), await Generate("demo/1@best", options));
+        var last = await Generate("demo", options);
+        var best = await Generate("demo/1@best", options);
         Assert.Equal((90, 40), (last.Json.GetProperty("step").GetInt32(), best.Json.GetProperty("step").GetInt32()));
         Assert.Mentions(last.Errors, "40", "0.18", "0.74", "demo/1@best");
         Assert.DoesNotContain("@best", best.Errors, StringComparison.Ordinal);
@@ -267,15 +268,11 @@ public sealed class GenerateTests : IDisposable
     public async Task Evaluate_compares_two_folders_without_their_overviews()
     {
         string[] options = ["--condition", "all", "--count", "10"];
-        var (one, other) = (
-            new UntrainedCheckpoint().Write(At("one")),
-            new UntrainedCheckpoint { Step = 3 }.Write(At("other"))
-        );
-        var (real, similar, different) = (
-            await Generate(one, options),
-            await Generate(one, [.. options, "--seed", "1"]),
-            await Generate(other, options)
-        );
+        var one = new UntrainedCheckpoint().Write(At("one"));
+        var other = new UntrainedCheckpoint { Step = 3 }.Write(At("other"));
+        var real = await Generate(one, options);
+        var similar = await Generate(one, [.. options, "--seed", "1"]);
+        var different = await Generate(other, options);
 
         var near = await Compare(similar);
         Assert.InRange(await Compare(real), 0, near / 100);

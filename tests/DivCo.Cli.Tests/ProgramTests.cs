@@ -179,10 +179,8 @@ public sealed class ProgramTests : IDisposable
         limit.CancelAfter(TimeSpan.FromMinutes(1));
         using var process = Process.Start(start)!;
         using var end = limit.Token.Register(() => process.Kill(entireProcessTree: true));
-        var (output, errors) = (
-            process.StandardOutput.ReadToEndAsync(limit.Token),
-            process.StandardError.ReadToEndAsync(limit.Token)
-        );
+        var output = process.StandardOutput.ReadToEndAsync(limit.Token);
+        var errors = process.StandardError.ReadToEndAsync(limit.Token);
         await process.WaitForExitAsync(limit.Token);
         return new(process.ExitCode, await output, await errors);
     }

@@ -407,8 +407,7 @@ public sealed class RunTests : IAsyncLifetime
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
     }
 
-    private Sweep Other(string id, State state) =>
-        FakeSweep.With(new Sweep(_cluster.Sweep) { Id = id }, state, 100);
+    private Sweep Other(string id, State state) => FakeSweep.With(new Sweep(_cluster.Sweep) { Id = id }, state, 100);
 
     private string[] Lines(string file) => File.ReadAllLines(Path.Combine(_folder, file));
 

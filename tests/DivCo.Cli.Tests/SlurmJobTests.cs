@@ -79,7 +79,8 @@ public sealed class SlurmJobTests
     [Fact]
     public void A_task_is_lost_after_a_minute_of_polls_without_a_touch_whatever_its_clock_says()
     {
-        var (note, time) = (new TaskNote("south"), DateTime.UnixEpoch);
+        var note = new TaskNote("south");
+        var time = DateTime.UnixEpoch;
         var quiet = Enumerable.Range(0, 121).Aggregate(new JobTask(1), (task, _) => task.See(note, time));
         Assert.False(quiet.IsGone);
         Assert.True(quiet.See(note, time).IsSilent);

@@ -110,6 +110,10 @@ public sealed class SweepSourceTests : IDisposable
         Assert.Empty(plain.Errors);
         Assert.Empty(plain.Suggestions.Keys.Intersect(["negatives", "shards.data", "optimizer.lr"]));
 
+        var contrastive = await Resolve(photos, "parameters.tau=[0.1, 1]");
+        Assert.Empty(contrastive.Errors);
+        Assert.Equal("divco", SweepDefaults.Apply(contrastive.Spec).Trial.Objective);
+
         var unfit = await Resolve(photos, "objective=none", "negatives=4");
         Assert.Equal("trial.negatives", Assert.Single(unfit.Errors).Field);
     }

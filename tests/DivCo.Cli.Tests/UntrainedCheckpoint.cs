@@ -34,7 +34,8 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
     /// <summary>Writes the checkpoint into a folder, and returns its path.</summary>
     public string Write(string folder)
     {
-        var (hasClasses, model) = (Task == "class_conditional", Model.Clone());
+        var hasClasses = Task == "class_conditional";
+        var model = Model.Clone();
         Dictionary<string, ReadOnlyMemory<byte>> networks = [];
         if (Generator is not null)
         {

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Tests;
+using DivCo.Cluster.Tests.Server;
 using Xunit.MicrosoftTestingPlatform;
 using Xunit.Runner.InProc.SystemConsole;
 

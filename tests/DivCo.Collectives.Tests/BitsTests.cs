@@ -30,9 +30,7 @@ public sealed class BitsTests
                 {
                     var (leaves, expected) = LeavesOf(c);
                     return Ranks
-                        .Run(size, communicator =>
-                            SumAndGather(communicator, c.Grid, leaves, c.Length, expected)
-                        )
+                        .Run(size, communicator => SumAndGather(communicator, c.Grid, leaves, c.Length, expected))
                         .All(ok => ok);
                 }),
             iter: 100,

@@ -64,7 +64,8 @@ public sealed class LargeExchangeTests : IAsyncLifetime
         var errors = Run(communicator =>
         {
             var values = new float[Length];
-            var (needed, finished) = (0, 0);
+            var needed = 0;
+            var finished = 0;
 
             // Rank 1 starts only when rank 0 has sent all that it may send without an answer.
             Assert.True(communicator.Rank == 0 || isFull.Wait(TimeSpan.FromSeconds(30)));

@@ -72,10 +72,13 @@ public sealed class MalformedMessageTests
                 message.NodeStart = 0;
                 break;
             case "impossible node":
-                (message.NodeStart, message.NodeSize) = (int.MaxValue, int.MinValue);
+                message.NodeStart = int.MaxValue;
+                message.NodeSize = int.MinValue;
                 break;
             case "own result":
-                (message.Kind, message.NodeStart, message.NodeSize) = (Proto.MessageKind.Result, 0, 2);
+                message.Kind = Proto.MessageKind.Result;
+                message.NodeStart = 0;
+                message.NodeSize = 2;
                 break;
             case "piece":
                 message.Kind = Proto.MessageKind.Piece;

@@ -135,7 +135,8 @@ public sealed class StateTransferTests
         {
             using var stream = Fetch(new ExchangeHub(), server.Address, 3, _patient, Cancellation);
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-            var (buffer, ahead) = (new byte[1 << 20], 0L);
+            var buffer = new byte[1 << 20];
+            var ahead = 0L;
             for (int read; (read = stream.ReadAtLeast(buffer, buffer.Length, throwOnEndOfStream: false)) > 0; )
             {
                 // Simulate a slow receiver, which takes longer to process a piece than to receive it.

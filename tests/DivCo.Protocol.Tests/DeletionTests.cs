@@ -109,7 +109,8 @@ public sealed class DeletionTests : IDisposable
     [Fact]
     public void A_sweep_takes_only_an_empty_folder_or_its_own()
     {
-        var (spec, folder) = (new SweepSpec { Name = "one" }, new SweepFolder(Path.Combine(_root, "s")));
+        var spec = new SweepSpec { Name = "one" };
+        var folder = new SweepFolder(Path.Combine(_root, "s"));
         Assert.Null(folder.FindRefusal(spec));
         folder.WriteSpec(spec);
         Assert.Null(folder.FindRefusal(spec));

@@ -2,7 +2,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
@@ -25,7 +25,8 @@ public sealed class AttributeTrainingTests : IDisposable
     public void The_state_is_the_same_for_any_number_of_workers()
     {
         var balanced = _config with { Dataset = _config.Dataset with { Balance = true } };
-        var (plain, even) = (Train(_config, 1), Train(balanced, 1));
+        var plain = Train(_config, 1);
+        var even = Train(balanced, 1);
         Assert.Equal((plain, even), (Train(_config, 2), Train(balanced, 3)));
         Assert.NotEqual(plain, even);
     }
@@ -33,7 +34,8 @@ public sealed class AttributeTrainingTests : IDisposable
     [Fact]
     public void Networks_get_the_vector_of_each_image()
     {
-        var (condition, image) = (new float[4], new float[_images.ImageLength]);
+        var condition = new float[4];
+        var image = new float[_images.ImageLength];
         var seen = Enumerable
             .Range(0, _images.Count)
             .CountBy(index =>
@@ -111,7 +113,8 @@ public sealed class AttributeTrainingTests : IDisposable
         var settings = new EvaluationSettings { Samples = 100 };
         var runner = new BatchRunner(1, TestContext.Current.CancellationToken);
         using var evaluator = new Evaluator(settings, _images, test, nets, ComputeDevice.Cpu, runner);
-        var (generated, real) = (evaluator.Evaluate(model).Metrics, evaluator.EvaluateReal(model).Metrics);
+        var generated = evaluator.Evaluate(model).Metrics;
+        var real = evaluator.EvaluateReal(model).Metrics;
         Assert.InRange(real["frechet_distance"], 0, generated["frechet_distance"]);
     }
 

@@ -57,7 +57,8 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         {
             using var ended = new TrainingFolder();
             ended.Run(config with { Steps = step, CheckpointEvery = Steps }, 2);
-            var (expected, actual) = (ended.Written[^1], folder.Written[step - 1]);
+            var expected = ended.Written[^1];
+            var actual = folder.Written[step - 1];
             Assert.Equal(
                 (expected.Manifest.StateSha256, expected.Metrics["diversity"]),
                 (actual.Manifest.StateSha256, actual.Metrics["diversity"])
@@ -99,7 +100,8 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         };
         using var folder = new TrainingFolder();
         folder.Run(config, 1);
-        var (expected, pictures) = (folder.Written.ToList(), Pictures());
+        var expected = folder.Written.ToList();
+        var pictures = Pictures();
         expected.ForEach(checkpoint => File.Delete(Path.Combine(checkpoint.Path, "samples.json")));
         Directory.Delete(folder.Samples, recursive: true);
         folder.Written.Clear();
@@ -139,7 +141,8 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
     {
         using var folder = new TrainingFolder();
         folder.Run(TestTrials.Config(), 1);
-        var (damaged, last) = (folder.Written[0], folder.Written[1]);
+        var damaged = folder.Written[0];
+        var last = folder.Written[1];
         File.Delete(Path.Combine(damaged.Path, "samples.json"));
         File.WriteAllText(Path.Combine(damaged.Path, "weights.safetensors"), "torn");
         folder.Written.Clear();

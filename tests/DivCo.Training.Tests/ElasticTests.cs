@@ -93,15 +93,7 @@ public sealed class ElasticTests
     [InlineData(2, 2)]
     [Trait("speed", "long")]
     public void Random_joins_and_leaves_end_with_the_hash_of_the_undisturbed_run(int data, int negatives) =>
-        RunSchedules(
-            _config with
-            {
-                DataShards = data,
-                NegativeShards = negatives,
-            },
-            TestTrials.Modes,
-            count: 50
-        );
+        RunSchedules(_config with { DataShards = data, NegativeShards = negatives }, TestTrials.Modes, count: 50);
 
     [Theory]
     [InlineData("paired", 12)]

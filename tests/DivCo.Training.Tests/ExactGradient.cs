@@ -22,7 +22,8 @@ internal static class ExactGradient
                 gradients = [];
             if (outputs[shard].Statistics is { } own)
             {
-                (given, gradients) = ([own], [global]);
+                given = [own];
+                gradients = [global];
             }
 
             if (outputs[shard].Rows is { } rows)

@@ -125,7 +125,8 @@ public sealed class FieldLimitTests
         Assert.Empty(SweepSpecRules.Check(spec));
         var request = DatasetRequest.For(Parse(spec), Split.Train, null) with { Path = tree.Root, LoadSize = null };
         var pairs = (ImagePairs)DatasetCatalog.Open(request);
-        var (input, target) = (new float[pairs.InputLength], new float[pairs.ImageLength]);
+        var input = new float[pairs.InputLength];
+        var target = new float[pairs.ImageLength];
         pairs.CopyPair(0, Augmentation.None, input, target);
         Assert.All(input.Chunk(32 * 32), channel => Assert.Equal(4, channel.Count(value => value == 1)));
         Assert.All(target, value => Assert.Equal(0, value, 1e-30));
@@ -175,7 +176,9 @@ public sealed class FieldLimitTests
     [Fact]
     public void The_speed_is_right_after_the_most_samples_between_two_reports()
     {
-        var (batch, steps, now) = ((int)Largest("trial.batch_size"), (int)Largest("trial.report_every"), 0L);
+        var batch = (int)Largest("trial.batch_size");
+        var steps = (int)Largest("trial.report_every");
+        var now = 0L;
         var metrics = new StepMetrics(batch, () => new Dictionary<string, double>(), () => now);
         for (var step = 0; step < steps; step++)
         {
@@ -269,8 +272,8 @@ public sealed class FieldLimitTests
         var model = Parse(spec).Model;
         Func<TensorLayout>[] networks =
         [
-            () => new Training.Tasks.ClassConditional.Generator(model, 1000).Parameters,
-            () => new Training.Tasks.ClassConditional.Discriminator(model, 1000).Parameters,
+            () => new Training.Tasks.Alternating.DcganGenerator(model, 1000).Parameters,
+            () => new Training.Tasks.Alternating.DcganDiscriminator(model, 1000).Parameters,
             () => new UNet(model).Parameters,
             () => new ResNetEncoder(model).Parameters,
             () => new Training.Tasks.Unpaired.Generator(model).Parameters,
@@ -333,7 +336,8 @@ public sealed class FieldLimitTests
     {
         Assert.Equal(spec.Limits.MaxTrials, TrialCount.Maximum(spec));
         Assert.InRange(TimeSpan.FromHours(spec.Limits.MaxHours + spec.Limits.MaxTrialHours).TotalDays, 1, 10_000);
-        var (text, metrics) = (new string('x', 200), KnownMetrics.All.ToDictionary(name => name, _ => 0.5));
+        var text = new string('x', 200);
+        var metrics = KnownMetrics.All.ToDictionary(name => name, _ => 0.5);
         var trial = new Trial
         {
             Id = text,

@@ -4,7 +4,8 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Steps;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 using SkiaSharp;
@@ -20,6 +21,8 @@ public sealed class ImageShapeTests
     /// <summary>Each has the shortest side that the rules allow for its task.</summary>
     [Theory]
     [InlineData("classes", 8, 21)]
+    [InlineData("projection", 8, 21)]
+    [InlineData("modulated", 37, 24)]
     [InlineData("BicycleGAN", 37, 24)]
     [InlineData("domains", 16, 28)]
     public void A_rectangle_gives_one_hash_for_one_and_three_workers(string trial, int height, int width)
@@ -83,10 +86,8 @@ public sealed class ImageShapeTests
         using var task = Training.Tasks.TaskCatalog.Create(config, data, ComputeDevice.Cpu);
         using var scope = NewDisposeScope();
         var latents = ComputeDevice.Cpu.From<float>([.. Enumerable.Range(0, 30).Select(i => MathF.Sin(i))], 3, 10);
-        var (all, last) = (
-            task.Generate(task.State, 0, latents),
-            task.Generate(task.State, 0, latents.narrow(0, 2, 1))
-        );
+        var all = task.Generate(task.State, 0, latents);
+        var last = task.Generate(task.State, 0, latents.narrow(0, 2, 1));
         Assert.Equal([3, 2, 512, 1024], all.shape);
         Assert.True(all[2].equal(last[0]).all().item<bool>());
     }
@@ -105,8 +106,56 @@ public sealed class ImageShapeTests
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var model = new TrainedModel(config, data, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
-        var (real, generated) = (evaluator.EvaluateReal(model).Metrics, evaluator.Evaluate(model).Metrics);
+        var real = evaluator.EvaluateReal(model).Metrics;
+        var generated = evaluator.Evaluate(model).Metrics;
         Assert.InRange(real["frechet_distance"], -1e-3, generated["frechet_distance"] / 2);
+    }
+
+    [Theory]
+    [InlineData("BicycleGAN")]
+    [InlineData("pix2pix")]
+    [InlineData("domains")]
+    [Trait("speed", "long")]
+    public void Augmentation_changes_the_weights_and_keeps_one_hash(string trial)
+    {
+        var (plain, data) = ShapedTrials.Create(trial, 24, shards: 2);
+        var config = plain with { Augment = true };
+        var hash = Train(config, data, workers: 1).Hash;
+        Assert.Equal(hash, Train(config, data, workers: 2).Hash);
+        Assert.NotEqual(hash, Train(plain, data, workers: 1).Hash);
+    }
+
+    [Fact]
+    public void An_augmented_input_moves_with_its_target_and_keeps_its_values()
+    {
+        using var scope = NewDisposeScope();
+        var drawn = new DiscriminatorAugmentation(seed: 1).Draw(real: true, time: 0, first: 0, samples: 4, size: 16);
+        var augmentation = new ShardAugmentation(drawn);
+        var images = ComputeDevice.Cpu.From<float>([.. Enumerable.Repeat(1f, 4 * 16 * 16)], 4, 1, 16, 16);
+        var targets = ComputeDevice.Read<float>(augmentation.Apply(images));
+        var inputs = ComputeDevice.Read<float>(augmentation.ApplyToConditions(images));
+        Assert.Contains(0, inputs);
+        Assert.Equal(targets.Select(value => value == 0 ? 0f : 1), inputs);
+    }
+
+    [Fact]
+    public void A_resize_convolution_is_a_convolution_of_repeated_pixels()
+    {
+        using var scope = NewDisposeScope();
+        var x = ComputeDevice.Cpu.From<float>([.. Enumerable.Range(0, 24).Select(i => MathF.Sin(i))], 1, 2, 3, 4);
+        var weight = ComputeDevice.Cpu.From<float>([.. Enumerable.Range(0, 54).Select(i => MathF.Cos(i))], 2, 3, 3, 3);
+        var found = Layers.ResizeAndConvolve(
+            new Dictionary<string, Tensor> { ["up.weight"] = weight },
+            "up",
+            x,
+            new(6, 8)
+        );
+        var repeated = x.repeat_interleave(2, dim: 2).repeat_interleave(2, dim: 3);
+        var expected = nn.functional.conv2d(repeated, weight.transpose(0, 1).flip(2, 3), null, [1, 1], [1, 1]);
+        Assert.Equal(expected.shape, found.shape);
+        Assert.All(ComputeDevice.Read<float>(expected).Zip(ComputeDevice.Read<float>(found)), pair =>
+            Assert.Equal(pair.First / 2, pair.Second, 1e-5)
+        );
     }
 
     [Fact]

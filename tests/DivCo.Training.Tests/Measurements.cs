@@ -35,7 +35,8 @@ internal sealed class Measurements : IDisposable
 
     private void Add(Instrument instrument, double value, ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
-        var (isOurs, name) = (false, instrument.Name);
+        var isOurs = false;
+        var name = instrument.Name;
         foreach (var (key, tag) in tags)
         {
             isOurs |= key == TrainingTelemetry.Device && Equals(tag, _device);

@@ -21,7 +21,8 @@ public sealed class OverlappingUpdatesTests
             var task = new OverlappingUpdates();
             using var state = new TrainingState(task, Config);
             using var runner = new UpdateRunner(task, communicator, ActivationMemory.AllShards);
-            var (a, b) = (new PlainAdam(), new PlainAdam());
+            var a = new PlainAdam();
+            var b = new PlainAdam();
             for (var step = 0; step < 3; step++)
             {
                 var rate = step == 2 ? 1 - (1.0 / 3) : 1;

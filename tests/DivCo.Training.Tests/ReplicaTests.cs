@@ -133,7 +133,9 @@ public sealed class ReplicaTests
         Advance(folder, receiver, updates: 1);
         var torn = Sent(source);
         Advance(folder, source, updates: 2);
-        var (sent, sha256, before) = (Sent(source), source.Sha256(), Sent(receiver));
+        var sent = Sent(source);
+        var sha256 = source.Sha256();
+        var before = Sent(receiver);
 
         // A torn state: its second half is from an earlier update than its first half.
         torn.AsSpan(torn.Length / 2).CopyTo(sent.AsSpan(sent.Length / 2, torn.Length - (torn.Length / 2)));
@@ -236,7 +238,8 @@ public sealed class ReplicaTests
         Ranks.Run(1, communicator => TrainingLoop.Run(folder.Rank(source, communicator), Cancellation));
 
         // The damage is in the last value, so all other values were read before it's found.
-        var (checkpoint, sent) = (folder.Written[^1].Path, Sent(source));
+        var checkpoint = folder.Written[^1].Path;
+        var sent = Sent(source);
         var moments = File.ReadAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"));
         moments[^1] ^= 1;
         File.WriteAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"), moments);

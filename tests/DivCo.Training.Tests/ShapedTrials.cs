@@ -9,14 +9,19 @@ namespace DivCo.Training.Tests;
 /// <summary>Tiny trials of each task with images of any shape. Images have 2 channels, and the inputs of pairs 5.</summary>
 internal static class ShapedTrials
 {
-    /// <param name="name">classes, BicycleGAN, pix2pix or domains.</param>
+    /// <param name="name">classes, projection, modulated, BicycleGAN, pix2pix or domains.</param>
     public static (TrainingConfig Config, Dataset Data) Create(string name, ImageSize size, int shards = 1)
     {
         var config = name switch
         {
             "classes" => TestTrials.Config().With(Terms.All) with { Augment = true },
+            "projection" => TestTrials.Config().With(NetworkArchitecture.Projection).With(Terms.All),
+            "modulated" => PairedTrials.Config().With(NetworkArchitecture.ModulatedUNet).With(Terms.All) with
+            {
+                Augment = true,
+            },
             "BicycleGAN" => PairedTrials.Config().With(PairedEncoder.Vae),
-            "pix2pix" => PairedTrials.Config().With(PairedArchitecture.Pix2Pix).With(Terms.None),
+            "pix2pix" => PairedTrials.Config().With(NetworkArchitecture.Pix2Pix).With(Terms.None),
             _ => UnpairedTrials.Config(),
         };
         var model = config.Model with { ImageSize = size, Channels = 2, Width = 2 };

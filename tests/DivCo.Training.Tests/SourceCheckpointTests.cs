@@ -73,7 +73,8 @@ public sealed class SourceCheckpointTests : IDisposable
         using var fresh = new TrainingReplica(_config, data, ComputeDevice.Cpu);
         using var child = Start(_parent.Written[^1], _config, data, out var taken);
         var old = Index(_parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash));
-        var (initial, started) = (Read(fresh), Read(child));
+        var initial = Read(fresh);
+        var started = Read(child);
 
         foreach (var (name, tensor) in started)
         {
@@ -105,7 +106,8 @@ public sealed class SourceCheckpointTests : IDisposable
     {
         var config = WithOwn("dcgan-generator.pt2", null);
         using var other = new TrainingReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
-        var (rows, classes) = (config.Model.LatentDim + TestTrials.Modes.Classes, TestTrials.Modes.ClassNames);
+        var rows = config.Model.LatentDim + TestTrials.Modes.Classes;
+        var classes = TestTrials.Modes.ClassNames;
         var first = Read(other).Values.Single(one => one.Name.EndsWith(".weight") && one.Shape[0] == rows);
         float[] values = [.. Enumerable.Range(0, first.Values.Length / rows * (rows - 1)).Select(i => (float)i)];
         var smaller = new TensorRecord(first.Name, [rows - 1, .. first.Shape.Skip(1)], values);
@@ -147,6 +149,20 @@ public sealed class SourceCheckpointTests : IDisposable
         Assert.Throws<CheckpointException>(() =>
             new SourceCheckpoint(source.Path, "1-other", config, TestTrials.Modes)
         );
+    }
+
+    [Fact]
+    public void Classes_keep_their_vectors_in_a_projection_discriminator()
+    {
+        const string Vectors = "discriminator.classes.weight";
+        const string First = "discriminator.layer1.weight";
+        var config = _config with { Model = _config.Model with { Architecture = NetworkArchitecture.Projection } };
+        _parent.Run(config, workers: 1);
+        var data = LabelledImages.WithoutImages(["stars", TestTrials.Modes.ClassNames[3]], 1, 32);
+        using var child = Start(_parent.Written[^1], config, data, out _);
+        var old = Index(_parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash));
+        Assert.Equal(Row(old[Vectors], 0, 3), Row(Read(child)[Vectors], 0, 1));
+        Assert.Equal(old[First].Values.ToArray(), Read(child)[First].Values.ToArray());
     }
 
     [Fact]

@@ -28,7 +28,7 @@ public sealed class TrialMemoryTests
             ),
             (classes with { Model = own }, TestTrials.Modes),
             (PairedTrials.Config(), PairedTrials.Waves),
-            (PairedTrials.Config().With(PairedArchitecture.Pix2Pix), PairedTrials.Waves),
+            (PairedTrials.Config().With(NetworkArchitecture.Pix2Pix), PairedTrials.Waves),
             (UnpairedTrials.Config(1, 1), UnpairedTrials.Waves),
             (UnpairedTrials.Cycle(1), UnpairedTrials.Waves),
         ];

@@ -50,7 +50,8 @@ internal static class NullGpus
                 RedirectStandardError = true,
             }
         )!;
-        var (output, errors) = (process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
+        var output = process.StandardOutput.ReadToEndAsync();
+        var errors = process.StandardError.ReadToEndAsync();
         if (!process.WaitForExit(_deadline))
         {
             process.Kill(entireProcessTree: true);

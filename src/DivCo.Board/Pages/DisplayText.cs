@@ -47,7 +47,12 @@ internal static class DisplayText
 
     /// <summary>Formats a setting in full precision, for forms.</summary>
     public static string Exact(Value? value) =>
-        value switch { null or { KindCase: Value.KindOneofCase.None } => "", { HasStringValue: true } => value.StringValue, _ => value.ToString() };
+        value switch
+        {
+            null or { KindCase: Value.KindOneofCase.None } => "",
+            { HasStringValue: true } => value.StringValue,
+            _ => value.ToString(),
+        };
 
     /// <summary>Formats a count with thin spaces between thousands.</summary>
     public static string Count(long number) => number.ToString("N0").Replace(",", "\u202f", StringComparison.Ordinal);

@@ -16,7 +16,8 @@ internal static class BoardCommand
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
-        var (port, hosts) = (arguments.GetValue(Arguments.Port) ?? 0, arguments.GetValue(Arguments.AllowedHosts));
+        var port = arguments.GetValue(Arguments.Port) ?? 0;
+        var hosts = arguments.GetValue(Arguments.AllowedHosts);
         if (connection.Folder is { } folder)
         {
             terminal.WriteInfo(

@@ -101,7 +101,8 @@ internal static class CommandLineErrors
 
     private static string ExplainOption(string word, ParseResult parsed)
     {
-        var (command, root) = (parsed.CommandResult.Command, parsed.RootCommandResult.Command);
+        var command = parsed.CommandResult.Command;
+        var root = parsed.RootCommandResult.Command;
         var name = word.Split('=')[0];
         var place = NameOf(parsed.CommandResult);
         var own = Names(command).Concat(Names(root)).ToList();

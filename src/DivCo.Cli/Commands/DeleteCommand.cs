@@ -25,7 +25,8 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
 
     private async Task DeleteAsync()
     {
-        var (id, keep) = (arguments.GetValue(Arguments.SweepOrTrial)!, arguments.GetValue(KeepTop));
+        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
+        var keep = arguments.GetValue(KeepTop);
         var isTrial = TrialId.TryParse(id, out var trial);
         if (isTrial && keep > 0)
         {

@@ -29,7 +29,8 @@ internal static class DownloadCommand
 
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (id, isPicture) = (arguments.GetValue(Address)!, arguments.GetValue(Picture));
+        var id = arguments.GetValue(Address)!;
+        var isPicture = arguments.GetValue(Picture);
         if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not null))
         {
             var steps = isPicture ? "without @" : "optionally with @<step> or @best";
@@ -40,7 +41,8 @@ internal static class DownloadCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        var (sweep, transfer) = (await connection.GetSweep(address.Sweep), new Transfer(connection, terminal, cancel));
+        var sweep = await connection.GetSweep(address.Sweep);
+        var transfer = new Transfer(connection, terminal, cancel);
         var isWhole = SweepId.IsValid(id) && !isPicture;
         var to = arguments.GetValue(To) ?? (isWhole ? Arguments.UsualResults : ".");
         var (path, files, leftOut) = (isWhole, isPicture) switch

@@ -2,7 +2,7 @@ using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -28,7 +28,8 @@ internal static class InstallTorchCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (link, installer) = (TorchInstallation.PrivateFolder, arguments.GetValue(Installer)!);
+        var link = TorchInstallation.PrivateFolder;
+        var installer = arguments.GetValue(Installer)!;
         var parent = Path.GetDirectoryName(link)!;
         if (Path.Exists(link))
         {

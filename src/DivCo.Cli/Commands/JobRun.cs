@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
@@ -194,7 +195,10 @@ internal sealed class JobRun(
             {
                 var left = shares.Where((_, rank) => !lost.Contains(rank)).Sum(share => share.Count);
                 terminal.WriteInfo($"{task.Describe()}; devices left: {left}, and a trial needs {needed}");
-                if (left < needed) { await stop.CancelAsync(); }
+                if (left < needed)
+                {
+                    await stop.CancelAsync();
+                }
             }
         }
 

@@ -228,7 +228,8 @@ internal static class SweepCommands
 
     private static string DescribeUnchanged(Sweep sweep, Trial? trial, string verb)
     {
-        var (state, reason) = (trial?.State ?? sweep.Status.State, trial?.Reason ?? sweep.Status.Reason);
+        var state = trial?.State ?? sweep.Status.State;
+        var reason = trial?.Reason ?? sweep.Status.Reason;
         var ended = state == State.Stopped ? "been stopped" : Display.Format(state);
         return $"{trial?.Id ?? sweep.Id} has already {ended} ({reason}); nothing to {verb}";
     }

@@ -69,7 +69,8 @@ internal static class SweepUpload
 
         var preparing = Task.Run(() => UploadedImages.Prepare(requests.Where(one => one.Path == path)), cancel);
         var (list, packs) = await preparing.WaitAsync(cancel);
-        var (name, size) = (Path.GetFileName(Path.TrimEndingDirectorySeparator(path)), (long)list.Length);
+        var name = Path.GetFileName(Path.TrimEndingDirectorySeparator(path));
+        var size = (long)list.Length;
         foreach (var (number, (sha256, pack)) in packs.Index())
         {
             await using var file = File.OpenRead(pack);

@@ -30,10 +30,8 @@ internal static class VerifyCommand
         var counts = arguments.GetValue(VerifyArguments.Workers) is { Length: > 0 } given
             ? given
             : VerifyPlan.DefaultWorkerCounts(spec);
-        var (kill, processes) = (
-            arguments.GetValue(VerifyArguments.Kill),
-            arguments.GetValue(VerifyArguments.Processes)
-        );
+        var kill = arguments.GetValue(VerifyArguments.Kill);
+        var processes = arguments.GetValue(VerifyArguments.Processes);
         var steps = VerifyPlan.Steps(spec, arguments.GetValue(VerifyArguments.Steps));
         if (VerifyPlan.FindErrors(spec, counts, kill, processes, steps) is { Count: > 0 } errors)
         {
@@ -59,7 +57,8 @@ internal static class VerifyCommand
         }
 
         // 2. Train one run after the other, because parallel runs would slow each other down.
-        var (results, program) = (new List<VerifiedRun>(), arguments.GetValue(Arguments.ServerPath));
+        var results = new List<VerifiedRun>();
+        var program = arguments.GetValue(Arguments.ServerPath);
         try
         {
             foreach (var run in runs)

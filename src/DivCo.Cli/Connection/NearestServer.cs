@@ -151,11 +151,3 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
         }
     }
 }
-
-/// <summary>The addresses that a server writes into its ready file.</summary>
-/// <param name="Api">Null for a server without an API.</param>
-internal sealed record ReadyNote(Uri? Api, Uri? Admin, int? Pid)
-{
-    public static ReadyNote? Read(string path) =>
-        JsonSerializer.Deserialize<ReadyNote>(File.ReadAllText(path), JsonSerializerOptions.Web);
-}

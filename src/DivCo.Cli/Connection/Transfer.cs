@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -235,7 +234,8 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         bytes =>
         {
             Bytes += bytes;
-            var (done, all) = (CountText.FormatBytes(file.Position), CountText.FormatBytes((long)header.Size));
+            var done = CountText.FormatBytes(file.Position);
+            var all = CountText.FormatBytes((long)header.Size);
             Show($"{verb} {Violation.Shorten(header.File)}: {done} of {all}", hasAdvanced: true);
         };
 

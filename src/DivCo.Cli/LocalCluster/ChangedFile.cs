@@ -47,7 +47,8 @@ internal static class ChangedFile
             return null;
         }
 
-        var (before, now) = (Select(old.Spec.Trial), Select(sweep.Spec.Trial));
+        var before = Select(old.Spec.Trial);
+        var now = Select(sweep.Spec.Trial);
         var changes = (
             from path in ParameterPath.In(before, now)
             where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)

@@ -1,6 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Torch;
 

@@ -31,7 +31,11 @@ internal sealed class ServerGroup : IAsyncDisposable
     private readonly CancellationToken _interrupted;
     private int _crashes;
 
-    private ServerGroup(Action<string> log, CancellationToken interrupted) => (_log, _interrupted) = (log, interrupted);
+    private ServerGroup(Action<string> log, CancellationToken interrupted)
+    {
+        _log = log;
+        _interrupted = interrupted;
+    }
 
     /// <summary>API addresses of the running servers, ordered by server name.</summary>
     public IReadOnlyList<Uri> Addresses =>

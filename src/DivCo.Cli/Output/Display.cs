@@ -63,13 +63,21 @@ internal static class Display
         };
 
     /// <summary>Name of the program, for commands that the user can copy: <c>divco</c> if its folder is in PATH, otherwise its path.</summary>
-    public static string Program { get {
-var here = Environment.ProcessPath ?? "";
-var folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(System.IO.Path.PathSeparator);
-if (System.IO.Path.GetFileName(here) != "divco" || folders.Contains(System.IO.Path.GetDirectoryName(here))) { return "divco"; }
+    public static string Program
+    {
+        get
+        {
+            var here = Environment.ProcessPath ?? "";
+            var folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(System.IO.Path.PathSeparator);
+            if (System.IO.Path.GetFileName(here) != "divco" || folders.Contains(System.IO.Path.GetDirectoryName(here)))
+            {
+                return "divco";
+            }
 
-var path = FormatPath(here);
-return path.Contains('/', StringComparison.Ordinal) ? path : $"./{path}"; } }
+            var path = FormatPath(here);
+            return path.Contains('/', StringComparison.Ordinal) ? path : $"./{path}";
+        }
+    }
 
     /// <summary>Returns false if the paths in a sweep's status only make sense on its servers.</summary>
     public static bool IsOnThisMachine(this Sweep sweep) =>

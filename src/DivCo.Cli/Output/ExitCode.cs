@@ -21,11 +21,3 @@ internal enum ExitCode
     /// <summary>Cancelled by Ctrl-C, after a clean shutdown.</summary>
     Cancelled = 130,
 }
-
-/// <summary>Thrown to end a command with an exit code and messages for the user.</summary>
-internal sealed class CommandException(ExitCode code, params string[] errors) : Exception(string.Join('\n', errors))
-{
-    public ExitCode Code { get; } = code;
-
-    public IReadOnlyList<string> Errors { get; } = errors;
-}

@@ -50,8 +50,8 @@ internal static class FittingTable
             var longest = rows.Select(row => columns[i].Read(row).Text.Length).DefaultIfEmpty().Max();
             var wanted = rows.Count == 0 || longest > 0 ? Math.Max(columns[i].Heading.Length, longest) : 0;
             var room = left - Around;
-var isShown = wanted <= room || (columns[i].IsText && room >= LeastText);
-var taken = isShown ? Math.Min(wanted, room) : 0;
+            var isShown = wanted <= room || (columns[i].IsText && room >= LeastText);
+            var taken = isShown ? Math.Min(wanted, room) : 0;
             widths[i] = taken;
             left -= taken > 0 ? taken + Around : 0;
         }

@@ -26,12 +26,3 @@ internal sealed record Message(MessageKind Kind, string Text)
         return Kind == MessageKind.Warning ? $"warning: {text}" : text;
     }
 }
-
-internal enum MessageKind
-{
-    /// <summary>A new state or step of a sweep or a trial. The command's JSON output has these facts too.</summary>
-    Progress,
-    Remark,
-    Warning,
-    Error,
-}

@@ -3,9 +3,6 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Output;
 
-/// <summary>Time of one training step on one device, with an explanation of where that number comes from.</summary>
-internal sealed record TrialCost(double StepSeconds, string Explanation);
-
 /// <summary>Estimated cost of a sweep.</summary>
 /// <param name="MaxConcurrent">Number of trials that train at the same time.</param>
 /// <param name="Devices">Number of devices that these trials use.</param>
@@ -27,7 +24,9 @@ internal sealed record SweepCost(
     /// <param name="devices">Number of devices, at least as many as one trial needs.</param>
     public static SweepCost Estimate(SweepSpec spec, int devices, TrialCost cost)
     {
-        var (trials, workers, steps) = (SweepEstimate.CountPlannedTrials(spec), spec.Resources.Workers, Steps(spec));
+        var trials = SweepEstimate.CountPlannedTrials(spec);
+        var workers = spec.Resources.Workers;
+        var steps = Steps(spec);
         var atOnce = Math.Min(Math.Min(devices / workers, spec.Limits.MaxConcurrent), trials);
         var (share, ground) = spec.EarlyTerminate is { } rule
             ? StoppingRules.Get(rule.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
@@ -71,5 +70,10 @@ internal sealed record SweepCost(
 
     /// <summary>Returns the number of steps of a trial. If the search chooses that number, returns its mean.</summary>
     private static double Steps(SweepSpec spec) =>
-        spec.Parameters.GetValueOrDefault("steps") switch { null => spec.Trial.Steps, { Values.Count: > 0 } list => list.Values.Average(value => value.NumberValue), var range => (range.Min + range.Max) / 2 };
+        spec.Parameters.GetValueOrDefault("steps") switch
+        {
+            null => spec.Trial.Steps,
+            { Values.Count: > 0 } list => list.Values.Average(value => value.NumberValue),
+            var range => (range.Min + range.Max) / 2,
+        };
 }

@@ -41,7 +41,12 @@ internal static class SweepTables
         var room = Math.Max(3, height - LinesAround - reasons.Count);
         var shown = sweep
             .Status.Trials.OrderBy(trial =>
-                trial.State switch { State.Running or State.Stopping => 0, _ when trial.Id == sweep.Status.Best => 1, _ => 2 }
+                trial.State switch
+                {
+                    State.Running or State.Stopping => 0,
+                    _ when trial.Id == sweep.Status.Best => 1,
+                    _ => 2,
+                }
             )
             .Take(room)
             .ToList();

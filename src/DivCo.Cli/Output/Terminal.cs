@@ -4,12 +4,6 @@ using Spectre.Console.Rendering;
 
 namespace DivCo.Cli.Output;
 
-internal enum OutputFormat
-{
-    Text,
-    Json,
-}
-
 /// <summary>The output of a command. Results go to standard output, everything else to standard error.</summary>
 internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
 {

@@ -106,10 +106,12 @@ internal static class SpecSchema
     /// </summary>
     private static JsonObject BuildParameters()
     {
-        var (parameters, named) = (new JsonObject(), new JsonObject());
+        var parameters = new JsonObject();
+        var named = new JsonObject();
         foreach (var path in ParameterPath.All)
         {
-            var (row, type) = (_fields[$"trial.{path}"], ParameterPath.Find(path)!.FieldType);
+            var row = _fields[$"trial.{path}"];
+            var type = ParameterPath.Find(path)!.FieldType;
             type = row.Rule is FieldRule.Size ? FieldType.Int32 : type; // lists can't be searched
             var properties = new JsonObject();
             foreach (
@@ -119,8 +121,16 @@ internal static class SpecSchema
             )
             {
                 var help = _fields[$"{SweepFields.Parameter}.{field.Name}"];
-                var schema =
-                    help.Rule switch { _ when field.IsRepeated => new JsonObject { ["type"] = "array", ["items"] = BuildValues(row.Rule, type) }, FieldRule.Other => BuildValues(row.Rule, type), _ => BuildValues(help.Rule, field.FieldType) };
+                var schema = help.Rule switch
+                {
+                    _ when field.IsRepeated => new JsonObject
+                    {
+                        ["type"] = "array",
+                        ["items"] = BuildValues(row.Rule, type),
+                    },
+                    FieldRule.Other => BuildValues(row.Rule, type),
+                    _ => BuildValues(help.Rule, field.FieldType),
+                };
                 schema["description"] = help.Help;
                 properties[field.Name] = schema;
             }
@@ -170,10 +180,12 @@ internal static class SpecSchema
                 ]);
                 break;
             case FieldRule.Size size:
-                (schema["minimum"], schema["maximum"]) = (1, size.Max);
+                schema["minimum"] = 1;
+                schema["maximum"] = size.Max;
                 if (type == FieldType.Message)
                 {
-                    (schema["minItems"], schema["maxItems"]) = (2, 2);
+                    schema["minItems"] = 2;
+                    schema["maxItems"] = 2;
                     schema["items"] = BuildValues(rule, FieldType.Int32);
                 }
 

@@ -14,6 +14,14 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     private const string Spec = "spec",
         Parameters = "parameters";
 
+    /// <summary>Groups of suggestions that decide which other fields a trial can have.</summary>
+    private static readonly string[][] _choices =
+    [
+        ["objective"],
+        ["model.architecture"],
+        ["objective", "model.architecture"],
+    ];
+
     /// <summary>A draft without settings.</summary>
     public static SweepDraft Empty { get; } =
         new(
@@ -78,7 +86,22 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             return new(Path, new(), Errors, []);
         }
 
-        var settings = AdaptSuggestions().Merge(Given);
+        var suggested = AdaptSuggestions();
+        var file = Combine(suggested);
+
+        // A given field may need another objective or other networks than those suggested, as tau needs the contrastive term.
+        foreach (var choice in _choices.TakeWhile(_ => suggested is not null && file.Errors.Count > 0))
+        {
+            var other = Combine(Remove(suggested!, choice));
+            file = other.Errors.Count < file.Errors.Count ? other : file;
+        }
+
+        return file;
+    }
+
+    private SweepFile Combine(YamlTree? suggested)
+    {
+        var settings = suggested.Merge(Given!);
         while (true)
         {
             // In a file, a key without a value is a mistake.
@@ -93,9 +116,12 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
                 return file with { Suggestions = suggestions };
             }
 
-            settings = unfit.Aggregate(settings, (rest, path) => rest.Without(TrialKeys(path)));
+            settings = Remove(settings, unfit);
         }
     }
+
+    private static YamlTree Remove(YamlTree settings, IEnumerable<string> paths) =>
+        paths.Aggregate(settings, (rest, path) => rest.Without(TrialKeys(path)));
 
     /// <summary>Returns the keys of a trial's field in a sweep file. For an empty path, those of the trial.</summary>
     private static string[] TrialKeys(string path) =>
@@ -120,6 +146,12 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         if (IsGiven(StepFields.Path))
         {
             suggested = suggested.Without(TrialKeys("optimizer")).Without(TrialKeys("evaluation"));
+        }
+
+        // The suggested networks only work as a pair.
+        if (IsGiven("model.generator") || IsGiven("model.discriminator"))
+        {
+            suggested = suggested.Without(TrialKeys("model.architecture"));
         }
 
         // Label maps and channels were guessed for the suggested task.

@@ -23,7 +23,8 @@ internal static partial class YamlIndentation
         }
 
         var groups = new Stack<int>(); // indentations of the groups that contain the current line
-        var (openBrackets, hasValue) = (0, false);
+        var openBrackets = 0;
+        var hasValue = false;
         for (var i = 0; i < lines.Length && i <= stopped.Line; i++)
         {
             var line = lines[i].TrimEnd();

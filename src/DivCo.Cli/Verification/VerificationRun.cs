@@ -31,7 +31,8 @@ internal sealed class VerificationRun(
     public async Task<VerifiedRun> RunAsync(CancellationToken cancel)
     {
         using var folder = new ResultsFolder(Path.Combine(root, plan.Name));
-        var (seconds, trial) = (0.0, new Trial());
+        var seconds = 0.0;
+        var trial = new Trial();
         foreach (var stage in plan.Stages)
         {
             (var spent, trial) = await RunStageAsync(stage, folder, cancel);
@@ -94,7 +95,8 @@ internal sealed class VerificationRun(
         silence.CancelAfter(_silence);
         try
         {
-            var (last, step) = (new Sweep(), 0);
+            var last = new Sweep();
+            var step = 0;
             await foreach (var sweep in servers.FollowAsync(Id, silence.Token))
             {
                 silence.CancelAfter(_silence);
@@ -124,22 +126,4 @@ internal sealed class VerificationRun(
 
     private CommandException Failed(string reason) =>
         new(ExitCode.Failed, $"{plan} failed: {reason}; to keep the logs, add --results FOLDER");
-}
-
-/// <param name="Step">Last step, which is also the step of the checkpoint.</param>
-/// <param name="WeightsSha256">SHA-256 of the checkpoint's weights file, computed by this process.</param>
-/// <param name="StateSha256">SHA-256 of weights, moments and counters, as stored in the checkpoint.</param>
-/// <param name="Seconds">Time from submitting the trial until its end. Starting the servers isn't included.</param>
-internal sealed record VerifiedRun(PlannedRun Run, int Step, string WeightsSha256, string StateSha256, double Seconds);
-
-internal static class RunComparison
-{
-    /// <summary>Groups the runs by result, and returns all runs outside the largest group. Empty if all runs have the same result.</summary>
-    public static IReadOnlyList<VerifiedRun> FindDifferences(IReadOnlyList<VerifiedRun> runs)
-    {
-        var agreed = runs.GroupBy(Bits).MaxBy(group => group.Count())!.Key; // if several groups are equally large, the first one
-        return [.. runs.Where(run => Bits(run) != agreed)];
-    }
-
-    private static (int, string, string) Bits(VerifiedRun run) => (run.Step, run.WeightsSha256, run.StateSha256);
 }

@@ -1,6 +1,3 @@
-using System.CommandLine;
-using System.Globalization;
-using DivCo.Cli.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
@@ -73,7 +70,8 @@ internal static class VerifyPlan
         bool hasStep = false
     )
     {
-        var (least, most) = (counts.Min(), counts.Max());
+        var least = counts.Min();
+        var most = counts.Max();
         var runs = counts.Select(count => new PlannedRun($"{count}", [Stage(count, steps)])).ToList();
         if (kill)
         {
@@ -95,8 +93,10 @@ internal static class VerifyPlan
     {
         var one = spec.Clone();
         one.Limits ??= new Limits();
-        (one.Limits.MaxTrials, one.Limits.MaxConcurrent) = (1, 1);
-        (one.EarlyTerminate, one.Confirm) = (null, null);
+        one.Limits.MaxTrials = 1;
+        one.Limits.MaxConcurrent = 1;
+        one.EarlyTerminate = null;
+        one.Confirm = null;
         one.Resources ??= new Resources();
         one.Resources.Workers = run.Last.Workers;
         // Only a run with a kill or a resume may train on fewer devices. Every other run must have all its devices.
@@ -106,76 +106,6 @@ internal static class VerifyPlan
 
     private static IReadOnlyList<Violation> FindViolations(SweepSpec spec, int workers) =>
         SweepSpecRules.Check(SpecFor(spec, new PlannedRun("", [new PlannedStage(workers, 1, 1)])));
-}
-
-internal static class VerifyArguments
-{
-    public const int MinSteps = 3;
-
-    private const int MaxSteps = 1000;
-    private const int MaxWorkers = 256;
-    private const int MaxCounts = 16;
-    private const string AllowedWorkers =
-        "must be up to 16 different whole numbers from 1 to 256, separated by commas, such as 1,2,3";
-
-    public static readonly Option<int[]?> Workers = Counts(
-        "--workers",
-        "Worker counts to compare, such as 1,2,3 (default: 1,2,3,5, limited by the number of shards)"
-    );
-
-    public static readonly Option<int> Steps = Arguments.Count("--steps", "Steps of each run", MaxSteps, 6, MinSteps);
-
-    public static readonly Option<bool> Kill = new("--kill")
-    {
-        Description = "Add a run in which a server process is killed (kill -9)",
-    };
-    public static readonly Option<int> Processes = Arguments.Count(
-        "--processes",
-        "Server processes per run, at most one per worker",
-        64,
-        2
-    );
-
-    public static readonly Option<DeviceChoice?> Devices = new("--devices")
-    {
-        Description =
-            "Devices that the workers use in turn, such as cpu:1, cuda:all or cuda:0,1 (default: all GPUs, or CPU threads if there are none)",
-        HelpName = "devices",
-        CustomParser = Arguments.Devices.CustomParser,
-    };
-
-    public static readonly Option<string?> Results = new("--results")
-    {
-        Description = "Folder for checkpoints and logs (default: a temporary one, deleted at the end)",
-        HelpName = "folder",
-    };
-
-    public static Option<int[]?> Counts(string name, string description) =>
-        new(name)
-        {
-            Description = description,
-            HelpName = "counts",
-            CustomParser = result =>
-            {
-                var words = result.Tokens.Single().Value.Split(',');
-                var counts = words
-                    .Select(word =>
-                        int.TryParse(word, NumberStyles.None, CultureInfo.InvariantCulture, out var count) ? count : 0
-                    )
-                    .ToArray();
-                if (
-                    counts.All(count => count is >= 1 and <= MaxWorkers)
-                    && counts.Length <= MaxCounts
-                    && counts.Distinct().Count() == counts.Length
-                )
-                {
-                    return counts;
-                }
-
-                result.AddError($"{name} {result.Tokens.Single().Value}: {AllowedWorkers}");
-                return null;
-            },
-        };
 }
 
 /// <summary>One of the runs whose results must be equal. Each stage continues from the checkpoint of the previous stage.</summary>

@@ -43,10 +43,8 @@ internal static class ChildProcess
         using var process = Process.Start(start)!;
         try
         {
-            var (output, errors) = (
-                process.StandardOutput.ReadToEndAsync(cancel),
-                process.StandardError.ReadToEndAsync(cancel)
-            );
+            var output = process.StandardOutput.ReadToEndAsync(cancel);
+            var errors = process.StandardError.ReadToEndAsync(cancel);
             try
             {
                 await process.StandardInput.BaseStream.WriteAsync(input, cancel);

@@ -1,5 +1,5 @@
 using System.ComponentModel;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Commands;

@@ -1,12 +1,12 @@
 using System.Runtime.InteropServices;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 using Google.Protobuf.WellKnownTypes;
@@ -280,16 +280,4 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
         var end = message.IndexOf(": ", StringComparison.Ordinal);
         return new NetworkFinding(message[..end], message[(end + 2)..], isError);
     }
-}
-
-/// <summary>A problem with a network of a sweep.</summary>
-/// <param name="Field">The field that names the network's file.</param>
-/// <param name="IsError">True if the sweep can't be trained.</param>
-internal sealed record NetworkFinding(string Field, string Message, bool IsError)
-{
-    /// <summary>True for a warning that a part of the comparison was left out.</summary>
-    public bool IsOmission { get; init; }
-
-    public static NetworkFinding NotTriedOnGpu(string reason) =>
-        new("trial.model", $"the networks were not tried on a GPU: {reason}", IsError: false) { IsOmission = true };
 }

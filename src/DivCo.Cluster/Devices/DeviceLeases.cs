@@ -99,7 +99,8 @@ internal static class DeviceLeases
     )
     {
         List<Lease> granted = [];
-        var (rest, leasesBySweep) = (FindEligible(state, waiting).ToList(), CountLeasesBySweep(state));
+        var rest = FindEligible(state, waiting).ToList();
+        var leasesBySweep = CountLeasesBySweep(state);
         for (var next = 0; next < rest.Count && FindFree(state, announced).Exists(device => device.SetAside is null); )
         {
             var waiter = rest[next];
@@ -301,71 +302,5 @@ internal static class DeviceLeases
         }
 
         return rest.Count == lease.Devices.Count ? state : Grant(state, lease with { Devices = rest });
-    }
-}
-
-/// <summary>A trial's request for devices.</summary>
-/// <param name="Priority">Trials with a higher priority are served first.</param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
-{
-    /// <summary>The largest number of devices that the trial can use.</summary>
-    public int Max { get; init; } = Min;
-
-    /// <summary>Maximum number of trials of the same sweep that may have devices at the same time.</summary>
-    public int MaxConcurrent { get; init; } = int.MaxValue;
-
-    /// <summary>True if the trial lost its devices during training, for example because their server crashed.</summary>
-    public bool WasInterrupted { get; init; }
-
-    /// <summary>True if the trial needs servers that no other trial uses.</summary>
-    public bool IsExclusive { get; init; }
-
-    /// <summary>Hardware class on which the trial has trained so far. Null if it hasn't begun.</summary>
-    public string? HardwareClass { get; init; }
-
-    /// <summary>True if a user has allowed another class, in case the cluster has too few devices of the trial's own.</summary>
-    public bool AcceptsOtherClass { get; init; }
-
-    public DeviceNeeds Needs { get; init; } = DeviceNeeds.None;
-
-    public string Sweep { get; init; } = SweepOf(TrialId);
-
-    /// <summary>Returns the hardware classes on which the trial may train, in ordinal order.</summary>
-    /// <param name="sizes">Number of the usable devices, by hardware class.</param>
-    public List<string> FindClasses(IReadOnlyCollection<Device> usable, IReadOnlyDictionary<string, int> sizes)
-    {
-        sizes = Needs.AreNone ? sizes : DeviceLeases.CountByClass(Needs.FindSuitable(usable, Min));
-        if (HardwareClass is { } own && sizes.GetValueOrDefault(own) >= Min)
-        {
-            return [own];
-        }
-
-        return HardwareClass is null || AcceptsOtherClass
-            ? [.. sizes.Keys.Where(name => sizes[name] >= Min).Order(StringComparer.Ordinal)]
-            : [];
-    }
-
-    /// <summary>Returns true if a lease that the trial got for an earlier request also serves this one.</summary>
-    public bool IsServedBy(Lease lease) =>
-        lease.Min == Min
-        && (HardwareClass is null || AcceptsOtherClass || lease.Devices[0].HardwareClass == HardwareClass);
-
-    public static string SweepOf(string trialId) => trialId[..Math.Max(0, trialId.LastIndexOf('/'))];
-
-    /// <summary>Returns why this trial is served before another one. The text completes a sentence that starts with this trial's id.</summary>
-    public string ExplainPlaceBefore(WaitingTrial other)
-    {
-        if (IsExclusive && !other.IsExclusive)
-        {
-            return "must run alone for a while";
-        }
-
-        if (Priority > other.Priority)
-        {
-            return "has a higher priority";
-        }
-
-        return WasInterrupted && !other.WasInterrupted ? "was interrupted" : "was queued earlier";
     }
 }

@@ -41,22 +41,6 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     Task<string> Version();
 }
 
-/// <summary>A trial that waits for devices or holds some. The key is the trial's id.</summary>
-public interface ILeaseHolder : IGrainWithStringKey
-{
-    /// <summary>Notifies the trial of a change, so that it checks its devices and workers now instead of at its next poll.</summary>
-    [OneWay]
-    Task Notify();
-}
-
-/// <summary>The sweep of a trial that holds devices. The key is the sweep's id.</summary>
-public interface ISweepOfLease : IGrainWithStringKey
-{
-    /// <summary>Activates the sweep's grain, which then activates the grains of its live trials.</summary>
-    [OneWay]
-    Task Activate();
-}
-
 /// <summary>A device and the trial that leases it. The trial is null if the device is free.</summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record DeviceUse(Device Device, string? TrialId)
@@ -101,40 +85,4 @@ public sealed record ServerUse(string Name, string Build, int Devices, int Lease
                 }),
         ];
     }
-}
-
-/// <summary>One device as its silo announces it.</summary>
-/// <param name="Id">Id such as silo-a/cpu0. Also the key of its worker grain.</param>
-/// <param name="Silo">Name of the silo that has the device.</param>
-/// <param name="HardwareClass">Devices of one hardware class compute equal results bit for bit. A trial uses devices of only one class.</param>
-/// <param name="Exchange">Address at which the silo receives gradients.</param>
-/// <param name="Incarnation">Random id of the silo's process, which changes with every restart.</param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record Device(string Id, string Silo, string HardwareClass, Uri Exchange, string Incarnation)
-{
-    /// <summary>Model of the GPU or of the processor.</summary>
-    public string Model { get; init; } = "";
-
-    /// <summary>Memory of the GPU, or of the machine for a CPU thread. 0 if unknown.</summary>
-    public long MemoryBytes { get; init; }
-
-    /// <summary>Newest CUDA version that the GPU's driver supports. Empty for a CPU thread.</summary>
-    public string Driver { get; init; } = "";
-
-    public string Libtorch { get; init; } = "";
-
-    /// <summary>Why the device gets no trials now. Null if it's usable.</summary>
-    public string? SetAside { get; init; }
-
-    /// <summary>True if the silo's process hasn't tested the device with success. It's then set aside, and has no hardware class.</summary>
-    public bool IsUntested { get; init; }
-
-    /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>
-    public long TakenBytes { get; init; }
-
-    /// <summary>Returns true for the same device in the same process. Its state changes from one announcement to the next, and doesn't count.</summary>
-    public bool Equals(Device? other) =>
-        other is not null && Id == other.Id && Incarnation == other.Incarnation && HardwareClass == other.HardwareClass;
-
-    public override int GetHashCode() => HashCode.Combine(Id, Incarnation);
 }

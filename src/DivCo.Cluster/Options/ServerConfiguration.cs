@@ -1,7 +1,5 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
-using System.Reflection;
-using System.Text.Json;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Options;
@@ -23,7 +21,8 @@ internal sealed class ServerConfiguration
         IReadOnlyDictionary<string, string?> environment
     )
     {
-        (_typed, _environment) = (typed.ToDictionary(), environment);
+        _typed = typed.ToDictionary();
+        _environment = environment;
         _errors.AddRange(FindUnknownVariables(environment.Keys));
         foreach (var setting in Setting.All.Where(setting => Find(setting).Origin != "default"))
         {
@@ -73,7 +72,8 @@ internal sealed class ServerConfiguration
     /// <summary>Returns a line for each setting: flag, value, origin. Secrets are masked.</summary>
     public string Print()
     {
-        var (flags, values) = (Setting.All.Max(one => one.Flag.Length), Setting.All.Max(one => Show(one).Length));
+        var flags = Setting.All.Max(one => one.Flag.Length);
+        var values = Setting.All.Max(one => Show(one).Length);
         var rows = Setting.All.Select(one =>
             $"{one.Flag.PadRight(flags)}  {Show(one).PadRight(values)}  {Find(one).Origin}"
         );
@@ -107,48 +107,4 @@ internal sealed class ServerConfiguration
             "" => "''",
             var plain => plain,
         };
-}
-
-/// <summary>The names and the default of one property of <see cref="ServerSettings"/>.</summary>
-internal sealed record Setting(PropertyInfo Property)
-{
-    public const string VariablePrefix = "DIVCO_SERVER_";
-
-    public static readonly IReadOnlyList<Setting> All =
-    [
-        .. typeof(ServerSettings).GetProperties().Select(property => new Setting(property)),
-    ];
-
-    public string Flag => $"--{JsonNamingPolicy.KebabCaseLower.ConvertName(Property.Name)}";
-
-    public string Key => JsonNamingPolicy.SnakeCaseLower.ConvertName(Property.Name);
-
-    /// <summary>
-    /// Name of the environment variable. The folder of data sets has the variable DIVCO_DATA, which all programs of the product use.
-    /// </summary>
-    public string Variable =>
-        Property.Name == nameof(ServerSettings.Datasets)
-            ? "DIVCO_DATA"
-            : VariablePrefix + JsonNamingPolicy.SnakeCaseUpper.ConvertName(Property.Name);
-
-    public string Description => Property.GetCustomAttribute<DescriptionAttribute>()!.Description;
-
-    /// <summary>True for a flag without a value, such as --insecure. In a variable, the setting's value is true or false.</summary>
-    public bool IsSwitch => Property.PropertyType == typeof(bool);
-
-    /// <summary>True if the value must not be shown.</summary>
-    public bool IsSecret => Property.GetCustomAttribute<PasswordPropertyTextAttribute>() is not null;
-
-    /// <summary>The default, written as on the command line. Null if the setting has no default.</summary>
-    public string? Default { get; } =
-        Property.GetValue(new ServerSettings()) switch
-        {
-            null or bool => null,
-            Enum word => $"{word}".ToLowerInvariant(),
-            var value => $"{value}",
-        };
-
-    /// <summary>Says which values are allowed. Completes an error message that starts with the value.</summary>
-    public string Allowed =>
-        Property.GetCustomAttribute<ValidationAttribute>()?.ErrorMessage ?? "must be true or false";
 }

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json;
-using DivCo.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
 
@@ -78,7 +76,8 @@ internal static class ServerConsole
             TextWriter textWriter
         )
         {
-            var (category, id) = (logEntry.Category, logEntry.EventId.Id);
+            var category = logEntry.Category;
+            var id = logEntry.EventId.Id;
             if (id == SiloRestarted || (category, id) == _unhealthy)
             {
                 return;
@@ -120,27 +119,4 @@ internal static class ServerConsole
                 _ => "crit",
             };
     }
-}
-
-/// <summary>The file from which the parent process learns that the server is ready, and at which addresses.</summary>
-internal static class ReadyFile
-{
-    public static void Write(ServerOptions options)
-    {
-        if (options.Settings.ReadyFile is not { } path)
-        {
-            return;
-        }
-
-        var ready = new
-        {
-            pid = Environment.ProcessId,
-            api = options.Role == ServerRole.Silo ? null : FormatAddress(options.ApiAddress),
-            exchange = options.Role == ServerRole.Gateway ? null : FormatAddress(options.ExchangeAddress),
-            admin = FormatAddress(options.AdminAddress),
-        };
-        AtomicFile.Write(path, JsonSerializer.Serialize(ready));
-    }
-
-    private static string FormatAddress(Uri address) => address.ToString().TrimEnd('/');
 }

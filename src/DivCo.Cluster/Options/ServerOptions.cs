@@ -1,4 +1,5 @@
 using System.Net;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
@@ -127,16 +128,4 @@ internal sealed record ServerOptions
     public string NetworkFile(string value) => Layout.GetUpload(CheckpointFolder.NetworkFile(value));
 
     private Uri At(int port) => new($"{(Tls is null ? "http" : "https")}://{new IPEndPoint(Advertise, port)}");
-}
-
-internal enum ServerRole
-{
-    /// <summary>A silo that also serves the API.</summary>
-    All,
-
-    /// <summary>Runs grains, and trains trials if it has devices.</summary>
-    Silo,
-
-    /// <summary>Serves only the API, and calls the silos as a client. Gateways can be added and stopped at any time.</summary>
-    Gateway,
 }

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 

@@ -21,7 +21,8 @@ internal static class ServerPorts
     public static IReadOnlyDictionary<string, int> Choose(ServerConfiguration configuration, ListenAddresses addresses)
     {
         var settings = configuration.Settings;
-        var (hasApi, hasGrains) = (settings.Role != ServerRole.Silo, settings.Role != ServerRole.Gateway);
+        var hasApi = settings.Role != ServerRole.Silo;
+        var hasGrains = settings.Role != ServerRole.Gateway;
         (string Name, int Wanted, bool IsServed)[] ports =
         [
             (nameof(settings.ApiPort), settings.ApiPort, hasApi),

@@ -37,8 +37,12 @@ internal sealed record Simulation(TimeSpan Step)
 
     private static double? Milliseconds(string text)
     {
-        var (digits, scale) =
-            text switch { [.. var number, 'm', 's'] => (number, 1), [.. var number, 's'] => (number, 1000), _ => ("", 0) };
+        var (digits, scale) = text switch
+        {
+            [.. var number, 'm', 's'] => (number, 1),
+            [.. var number, 's'] => (number, 1000),
+            _ => ("", 0),
+        };
         return
             double.TryParse(digits, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value)
             && value * scale is >= 0.01 and <= 600_000

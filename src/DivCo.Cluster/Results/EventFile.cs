@@ -34,7 +34,8 @@ internal sealed class EventFile
     {
         int ReadHeader(int offset) => png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(offset)) : 0;
         var image = new Image { Channels = 3, Png = ByteString.CopyFrom(png) };
-        (image.Width, image.Height) = (ReadHeader(16), ReadHeader(20));
+        image.Width = ReadHeader(16);
+        image.Height = ReadHeader(20);
         AddEvent(step, at, new Entry { Tag = "samples", Image = image });
     }
 
@@ -44,7 +45,8 @@ internal sealed class EventFile
         var content = new Hyperparameters { Start = new() };
         content.Start.Settings.Add(settings.ToDictionary());
         var entry = new Entry { Tag = "_hparams_/session_start_info", Metadata = new() };
-        (entry.Tensor, entry.Metadata.Plugin) = (new() { Type = 1 }, new() { Name = "hparams", Content = content });
+        entry.Tensor = new() { Type = 1 };
+        entry.Metadata.Plugin = new() { Name = "hparams", Content = content };
         AddEvent(0, null, entry);
     }
 
@@ -64,7 +66,8 @@ internal sealed class EventFile
             file.SetLength(file.Position);
         }
 
-        (_begun, _records.Position) = (true, 0);
+        _begun = true;
+        _records.Position = 0;
         _records.SetLength(0);
         _records.Capacity = 0; // the sweep keeps this object after the trial has ended
     }

@@ -24,7 +24,8 @@ internal static class FileTransfer
         CancellationToken cancel
     )
     {
-        var (size, buffer) = ((long)header.Size, new byte[Math.Min(header.Size, ChunkBytes)]);
+        var size = (long)header.Size;
+        var buffer = new byte[Math.Min(header.Size, ChunkBytes)];
         var checkTimeout = TimeSpan.FromMinutes(10, seconds: size >> 20); // one more second for each MiB
         await Write(chunks, header, requests, cancel);
         while (await Next(requests, checkTimeout, cancel) is { } request && request.Offset < header.Size)

@@ -102,8 +102,12 @@ internal static class OptunaJournal
                         ["low"] = isInteger ? (long)space.Min : space.Min,
                         ["high"] = isInteger ? (long)space.Max : space.Max,
                         ["log"] = space.Distribution.Contains("log", StringComparison.Ordinal),
-                        ["step"] =
-                            space switch { { HasStep: true } => space.Step, _ when isInteger => 1, _ => (double?)null },
+                        ["step"] = space switch
+                        {
+                            { HasStep: true } => space.Step,
+                            _ when isInteger => 1,
+                            _ => (double?)null,
+                        },
                     }
                 ),
                 value.NumberValue

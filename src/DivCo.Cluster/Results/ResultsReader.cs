@@ -224,7 +224,8 @@ public sealed class ResultsReader(string folder) : CallInvoker
             var next = sweep
                 .Status.Trials.Where(trial => trial.HasRank && !IsDeleted(TrialId.Parse(trial.Id)))
                 .MinBy(trial => trial.Rank);
-            (sweep.Status.Best, sweep.Status.BestValue) = (next?.Id ?? "", next?.Value ?? 0);
+            sweep.Status.Best = next?.Id ?? "";
+            sweep.Status.BestValue = next?.Value ?? 0;
             sweep.Status.Tied.Remove(next is null ? -1 : TrialId.Parse(next.Id).Index);
         }
 
@@ -311,7 +312,8 @@ public sealed class ResultsReader(string folder) : CallInvoker
     /// <summary>Updates the id and the paths of a sweep, because its folder may have been copied or moved since a server wrote it.</summary>
     private Sweep Relocate(Sweep sweep, string id)
     {
-        (sweep.Id, sweep.Status.Results) = (id, _layout.GetSweep(id).Root);
+        sweep.Id = id;
+        sweep.Status.Results = _layout.GetSweep(id).Root;
         sweep.Status.Best = Rename(sweep.Status.Best);
         foreach (var member in sweep.Status.Front)
         {

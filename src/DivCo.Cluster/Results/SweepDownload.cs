@@ -5,10 +5,6 @@ using DivCo.Training.Data;
 
 namespace DivCo.Cluster.Results;
 
-/// <summary>One message of a download: a file to send, or the reason why something is left out.</summary>
-/// <param name="Content">The open file, valid until the next item is taken. Null if the item is left out.</param>
-internal sealed record DownloadItem(FileChunk Header, Stream? Content = null);
-
 /// <summary>
 /// The files of a sweep that a download sends. The sweep may be running, and the link may be slow. So a trial's checkpoints are listed only when
 /// their turn comes, and are opened together: an open file can still be read after the sweep has dropped it. All other files are listed at the

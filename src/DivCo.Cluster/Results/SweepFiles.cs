@@ -95,7 +95,8 @@ internal sealed class SweepFiles(
         }
 
         // Write the final state only once. A resumed sweep can end again with a new revision, so compare the revisions.
-        var (before, sweep) = (_writing, getSweep());
+        var before = _writing;
+        var sweep = getSweep();
         if (hasEnded && _complete == sweep.Status.Revision)
         {
             return;

@@ -124,9 +124,13 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             .FirstOrDefaultAsync();
         if (first?.Epoch != _firstEpoch)
         {
-            (_reader, _unsent) = (new(folders.Metrics, afterStep: 0), new(folders.Metrics, afterStep: 0));
-            (_scalars, _pictures) = (null, null);
-            (_firstEpoch, _pictured, _uploaded) = (first?.Epoch, 0, 0);
+            _reader = new(folders.Metrics, afterStep: 0);
+            _unsent = new(folders.Metrics, afterStep: 0);
+            _scalars = null;
+            _pictures = null;
+            _firstEpoch = first?.Epoch;
+            _pictured = 0;
+            _uploaded = 0;
             _values.Clear();
         }
     }
@@ -144,9 +148,10 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             await _pictures.Flush(); // after a restart, all pictures are new
         }
 
-        if (_pictures is not null) {
-await _pictures.Flush(); // repeats a write that failed
-}
+        if (_pictures is not null)
+        {
+            await _pictures.Flush(); // repeats a write that failed
+        }
     }
 
     /// <summary>Converts a parameter value to a number, string or bool. Null for any other kind.</summary>

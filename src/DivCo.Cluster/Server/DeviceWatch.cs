@@ -1,6 +1,7 @@
 using DivCo.Cluster.Commands;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 

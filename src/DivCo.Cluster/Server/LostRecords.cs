@@ -1,5 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace DivCo.Cluster.Server;

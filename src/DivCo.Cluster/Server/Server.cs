@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;

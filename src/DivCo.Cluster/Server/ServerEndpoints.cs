@@ -1,5 +1,6 @@
 using System.Net;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Collectives;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Server.Kestrel.Core;

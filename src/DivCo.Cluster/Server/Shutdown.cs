@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 

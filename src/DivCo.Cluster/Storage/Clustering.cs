@@ -2,7 +2,6 @@ using System.Net;
 using DivCo.Protocol;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
-using Orleans.Runtime.MembershipService.SiloMetadata;
 
 namespace DivCo.Cluster.Storage;
 
@@ -112,36 +111,6 @@ internal static class Clustering
             .AddFilter("Orleans.Hosting.ReminderOptionsValidator", LogLevel.Error);
 }
 
-/// <summary>A silo's identity and endpoints.</summary>
-internal sealed record ClusteringOptions
-{
-    /// <summary>The silo's name, unique in the cluster. Device ids start with this name.</summary>
-    public required string SiloName { get; init; }
-
-    /// <summary>True for a control silo, which runs the grains that lead sweeps and trials.</summary>
-    public bool IsControl { get; init; }
-
-    /// <summary>True if other silos must not run these grains, even while there is no control silo.</summary>
-    public bool NeedsControl { get; init; }
-
-    public IPAddress Listen { get; init; } = IPAddress.Loopback;
-
-    /// <summary>The address that other processes connect to.</summary>
-    public IPAddress Advertise { get; init; } = IPAddress.Loopback;
-
-    /// <summary>TCP port for other silos.</summary>
-    public required int SiloPort { get; init; }
-
-    /// <summary>TCP port for Orleans clients.</summary>
-    public required int GatewayPort { get; init; }
-
-    /// <summary>Silos with the same id form one cluster.</summary>
-    public string ClusterId { get; init; } = "divco";
-
-    /// <summary>The product's version. All silos of a cluster must have the same version.</summary>
-    public string Version { get; init; } = Product.Version;
-}
-
 /// <summary>Retry policy of a gateway that starts before its silos: logs each failed attempt and keeps trying.</summary>
 internal sealed class ConnectionRetry(TimeProvider time, ILogger<ConnectionRetry> log) : IClientConnectionRetryFilter
 {
@@ -153,17 +122,4 @@ internal sealed class ConnectionRetry(TimeProvider time, ILogger<ConnectionRetry
         await Task.Delay(_pause, time, cancellationToken);
         return true;
     }
-}
-
-/// <summary>The active silos of the cluster, by name.</summary>
-internal sealed class ActiveSilos(IClusterMembershipService membership, ISiloMetadataCache metadata)
-{
-    /// <summary>Names of the silos with their builds: version and commit. A build is empty until the silo has sent its metadata.</summary>
-    public IEnumerable<(string Name, string Build)> Builds =>
-        Members.Select(member => (member.Name, ControlPlacement.BuildOf(metadata.GetSiloMetadata(member.SiloAddress))));
-
-    private IEnumerable<ClusterMember> Members =>
-        membership.CurrentSnapshot.Members.Values.Where(member => member.Status == SiloStatus.Active);
-
-    public bool Contains(string silo) => Members.Any(member => member.Name == silo);
 }

@@ -18,5 +18,3 @@ internal interface IJournal
     /// <summary>Removes the batches with numbers below <paramref name="before"/>, which must not be above the newest batch.</summary>
     Task Trim(string name, long before);
 }
-
-internal readonly record struct JournalBatch(long Number, byte[] Content);

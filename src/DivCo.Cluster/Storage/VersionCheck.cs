@@ -1,4 +1,3 @@
-using System.Reflection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
@@ -95,25 +94,3 @@ internal sealed record ClusterVersion
 {
     public string Version { get; set; } = "";
 }
-
-internal static class Product
-{
-    private const int CommitDigits = 10;
-
-    /// <summary>The version and, if it's known, the commit, such as 0.1.0+4f2c81d90b.</summary>
-    public static string Build { get; } =
-        Shorten(
-            typeof(Product).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion
-        );
-
-    /// <summary>The version without the commit, such as 0.1.0.</summary>
-    public static string Version { get; } = Build.Split('+')[0];
-
-    private static string Shorten(string build) =>
-        build.IndexOf('+', StringComparison.Ordinal) is >= 0 and var plus
-            ? build[..Math.Min(build.Length, plus + 1 + CommitDigits)]
-            : build;
-}
-
-/// <summary>Thrown if this server must not join the cluster. The message names the reason and the fix.</summary>
-internal sealed class ClusterRefusalException(string message) : Exception(message);

@@ -167,7 +167,8 @@ internal sealed class CheckpointCleanup(
     /// <returns>Null if the checkpoint is gone, damaged, of another trial or behind a link.</returns>
     private CheckpointEntry? Read(CoordinatorState state, int trial, string name, bool verifies)
     {
-        var (folder, hash) = (GetFolder(trial), TrialHash.Of(SweepPlan.Resolve(state.Spec!, state.Trials[trial])));
+        var folder = GetFolder(trial);
+        var hash = TrialHash.Of(SweepPlan.Resolve(state.Spec!, state.Trials[trial]));
         try
         {
             var path = FolderBounds.Resolve(folder.Root, name);

@@ -350,7 +350,8 @@ internal sealed class CoordinatorGrain(
     /// <summary>Updates those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>
     private async Task NoteDeleted(IEnumerable<int> trials)
     {
-        var (folder, state) = (Folder, State);
+        var folder = Folder;
+        var state = State;
         var deleted = await Task.Run(() =>
             trials.Distinct().Where(index => !state.Trials[index].IsDeleted && folder.IsDeleted(index)).ToList()
         );
@@ -379,7 +380,8 @@ internal sealed class CoordinatorGrain(
             if (_record.Unavailable is null)
             {
                 await _record.CompleteCopy();
-                var (folder, count) = (Folder, State.Trials.Count);
+                var folder = Folder;
+                var count = State.Trials.Count;
                 _onDisk ??= await Task.Run(() => TrialAdoption.FindTrials(folder, count));
             }
             else if (State.StopReason is null)
@@ -403,17 +405,26 @@ internal sealed class CoordinatorGrain(
                 var next = SweepPlan.Next(known, _onDisk);
                 for (var index = known.Trials.Count; index < next.Trials.Count; index++)
                 {
-                    if (next.Trials[index].Origin is { } origin) { await _removal.Keep(origin); }
+                    if (next.Trials[index].Origin is { } origin)
+                    {
+                        await _removal.Keep(origin);
+                    }
                 }
 
                 await Write(next);
-                if (ended.Count > 0) { await _removal.ReleaseSources(State, ended); }
+                if (ended.Count > 0)
+                {
+                    await _removal.ReleaseSources(State, ended);
+                }
 
                 await Write(await _removal.Delete(State));
             }
 
             UpdateFiles();
-            if (State.IsAtRest()) { await _timer.Stop(); }
+            if (State.IsAtRest())
+            {
+                await _timer.Stop();
+            }
 
             _isBlocked = false;
         }

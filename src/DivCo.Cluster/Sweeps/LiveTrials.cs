@@ -144,7 +144,8 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
             .ToList();
         foreach (var (index, report) in reports)
         {
-            (_reports[index], _answeredAt[index]) = (report, time.GetTimestamp());
+            _reports[index] = report;
+            _answeredAt[index] = time.GetTimestamp();
         }
 
         if (changed.Count > 0)

@@ -198,7 +198,8 @@ internal static class SweepExtension
     /// </summary>
     public static (CoordinatorState? State, string? Refusal) AddTrials(CoordinatorState state, AddTrialsRequest request)
     {
-        var (given, seeds) = (new Struct { Fields = { request.Parameters } }, Math.Max(1, request.Seeds));
+        var given = new Struct { Fields = { request.Parameters } };
+        var seeds = Math.Max(1, request.Seeds);
         if (request.HasSteps)
         {
             given.Fields["steps"] = Value.ForNumber(request.Steps);

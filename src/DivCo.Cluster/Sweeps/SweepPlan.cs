@@ -119,7 +119,8 @@ internal static class SweepPlan
             return state;
         }
 
-        var (trial, resolved) = (state.Trials[index], Resolve(state.Spec!, state.Trials[index]));
+        var trial = state.Trials[index];
+        var resolved = Resolve(state.Spec!, state.Trials[index]);
         List<CheckpointEntry> own =
         [
             .. unlisted.Where(entry =>
@@ -208,7 +209,9 @@ internal static class SweepPlan
             }
         }
 
-        var (active, maxLive, total) = (state.Live().Count(), TrialSearch.MaxLive(state), TrialSearch.MaxTrials(state));
+        var active = state.Live().Count();
+        var maxLive = TrialSearch.MaxLive(state);
+        var total = TrialSearch.MaxTrials(state);
         while (state.StopReason is null && active < maxLive)
         {
             if (EarlyStopping.Promote(state) is { } promoted)
@@ -354,10 +357,12 @@ internal static class SweepPlan
                 [.. metrics.Select(metric => proposal.Metrics[metric.Name])]
             ))
             .ToList();
-        if (news.Count == 0) { return known; }
+        if (news.Count == 0)
+        {
+            return known;
+        }
 
-return spec.EarlyTerminate is null ? [news[^1]]
-            : [.. known, .. news];
+        return spec.EarlyTerminate is null ? [news[^1]] : [.. known, .. news];
     }
 
     private static CoordinatorState End(CoordinatorState state, int total)
@@ -369,7 +374,7 @@ return spec.EarlyTerminate is null ? [news[^1]]
         if (state.StopReason is not null)
         {
             var unlessFailed = TimeLimits.IsOver(state) ? SweepPhase.Succeeded : SweepPhase.Stopped;
-var phase = HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed : unlessFailed;
+            var phase = HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed : unlessFailed;
             return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }
 

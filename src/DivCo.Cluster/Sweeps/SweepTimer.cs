@@ -39,7 +39,9 @@ internal sealed class SweepTimer(Grain grain, Func<Task> onWake, Func<Task> onBe
     {
         _timer?.Dispose();
         _heartbeat?.Dispose();
-        (_timer, _heartbeat, _reminder) = (null, null, null);
+        _timer = null;
+        _heartbeat = null;
+        _reminder = null;
         if (await grain.GetReminder(Reminder) is { } reminder)
         {
             await grain.UnregisterReminder(reminder);

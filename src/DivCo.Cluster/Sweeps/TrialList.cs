@@ -13,8 +13,11 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
 
     private readonly IReadOnlyList<Chunk> _chunks;
 
-    private TrialList(IReadOnlyList<Chunk> chunks) =>
-        (_chunks, Count) = (chunks, chunks.Count == 0 ? 0 : ((chunks.Count - 1) * Size) + chunks[^1].Trials.Length);
+    private TrialList(IReadOnlyList<Chunk> chunks)
+    {
+        _chunks = chunks;
+        Count = chunks.Count == 0 ? 0 : ((chunks.Count - 1) * Size) + chunks[^1].Trials.Length;
+    }
 
     public int Count { get; }
 

@@ -178,15 +178,3 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     private static string Subtract(string hardwareClass, string other) =>
         string.Join("; ", hardwareClass.Split("; ").Except(other.Split("; ")).DefaultIfEmpty(hardwareClass));
 }
-
-/// <summary>The reasons why a trial waits for a user's decision.</summary>
-public enum TrialConflict
-{
-    None,
-
-    /// <summary>The newest checkpoint needs another hardware class or arithmetic. Both --inexact and --fresh help.</summary>
-    NotExact,
-
-    /// <summary>The checkpoints are gone or damaged, or this trial can't read them. Only --fresh helps.</summary>
-    Unusable,
-}

@@ -44,7 +44,11 @@ internal sealed class TrialEnvironment(
     /// <summary>
     /// Makes the next <see cref="Observe"/> poll the pool and the workers again. Otherwise, several decisions in a row share one poll.
     /// </summary>
-    public void Refresh() => (_extension, _seen) = (null, null);
+    public void Refresh()
+    {
+        _extension = null;
+        _seen = null;
+    }
 
     /// <param name="found">The content of the trial's folder. Null unless <see cref="ResumePoint.IsNeeded"/>.</param>
     public async Task<TrialView> Observe(TrialState state, FoundCheckpoints? found)
@@ -60,7 +64,8 @@ internal sealed class TrialEnvironment(
 
     private async Task<TrialView> ObserveLease(TrialState state, FoundCheckpoints? found)
     {
-        var (order, now) = (state.Order!, time.GetUtcNow());
+        var order = state.Order!;
+        var now = time.GetUtcNow();
         if (state.Phase.HasEnded() || (state.Phase == TrialPhase.Queued && order.Stop))
         {
             return new TrialView(state.Lease, "", null, now);

@@ -254,12 +254,14 @@ internal sealed class TrialGrain(
             return;
         }
 
-        var (before, needsSweepDecision) = (State.Phase, false);
+        var before = State.Phase;
+        var needsSweepDecision = false;
         _environment.Refresh();
         for (var (round, shouldContinue) = (0, true); shouldContinue && round < MaxRounds; round++)
         {
             var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
-            var (state, view) = (State, await _environment.Observe(State, found));
+            var state = State;
+            var view = await _environment.Observe(State, found);
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
             UpdateStatus(decision, _writeObstacle);
             if (view.Reused is { } reused)
@@ -436,7 +438,8 @@ internal sealed class TrialGrain(
         }
 
         var before = CurrentStatus;
-        (_lastDecision, _writeObstacle) = (last, writeObstacle);
+        _lastDecision = last;
+        _writeObstacle = writeObstacle;
         _meter.RecordObstacle(State.Phase.HasEnded() ? null : TrialStatus.FindObstacle(last, writeObstacle));
         if (CurrentStatus != before)
         {

@@ -143,17 +143,3 @@ public static class ExchangeTelemetry
             ?.SetTag("divco.update", operation.Update)
             .SetTag("divco.bucket", operation.Bucket);
 }
-
-/// <summary>The operations that all ranks of a quorum run together.</summary>
-internal enum Collective
-{
-    AllReduce,
-    GatherSlices,
-    GatherRecords,
-    Swap,
-}
-
-/// <summary>Time that a rank has spent in collectives since it joined.</summary>
-/// <param name="Whole">Total time in collectives.</param>
-/// <param name="Waited">The part of that time in which the rank waited for messages of its peers, including their transfer.</param>
-public readonly record struct ExchangeTime(TimeSpan Whole, TimeSpan Waited);

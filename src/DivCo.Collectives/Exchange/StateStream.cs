@@ -22,7 +22,10 @@ internal sealed class StateStream : Stream
     /// <summary>Waits for the first chunk.</summary>
     public StateStream(IEnumerable<StateChunk> chunks, FetchStateRequest request, Uri address, CancellationToken abort)
     {
-        (_chunks, _request, _address, _abort) = (chunks.GetEnumerator(), request, address, abort);
+        _chunks = chunks.GetEnumerator();
+        _request = request;
+        _address = address;
+        _abort = abort;
         Length = Next()?.TotalBytes ?? throw Lost("it ended the call without a message");
     }
 

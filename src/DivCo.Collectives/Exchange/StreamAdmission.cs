@@ -2,20 +2,6 @@ using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 
-internal enum Admission
-{
-    Admit,
-
-    /// <summary>The receiving rank hasn't joined the quorum yet. Until it does, the stream isn't read.</summary>
-    Park,
-
-    /// <summary>The stream belongs to an outdated quorum.</summary>
-    Stale,
-
-    /// <summary>The stream's first message is invalid.</summary>
-    Invalid,
-}
-
 /// <summary>Decides whether a peer's stream may deliver messages to a rank of this process.</summary>
 internal static class StreamAdmission
 {

@@ -19,14 +19,19 @@ public sealed class Dimension
 
     public Dimension(string path, ParameterSpec parameter)
     {
-        (Path, _parameter) = (path, parameter);
+        Path = path;
+        _parameter = parameter;
         for (var index = 0; index < parameter.Values.Count; index++)
         {
             _indices.TryAdd(parameter.Values[index], index);
         }
 
-        _step =
-            parameter switch { { HasStep: true } => parameter.Step, { Distribution: Distributions.IntUniform } => 1, _ => 0 };
+        _step = parameter switch
+        {
+            { HasStep: true } => parameter.Step,
+            { Distribution: Distributions.IntUniform } => 1,
+            _ => 0,
+        };
         Steps =
             _step > 0
                 ? (long)
@@ -45,7 +50,13 @@ public sealed class Dimension
 
     /// <summary>Number of different values that can be drawn. <see cref="long.MaxValue"/> if the parameter can be any number in a range.</summary>
     public long Count =>
-        this switch { { Categories: > 0 } => Categories, { Steps: > 0 } => Steps, { Parameter.Distribution: Distributions.IntLogUniform } => (long)(_parameter.Max - _parameter.Min) + 1, _ => long.MaxValue };
+        this switch
+        {
+            { Categories: > 0 } => Categories,
+            { Steps: > 0 } => Steps,
+            { Parameter.Distribution: Distributions.IntLogUniform } => (long)(_parameter.Max - _parameter.Min) + 1,
+            _ => long.MaxValue,
+        };
 
     internal ParameterSpec Parameter => _parameter;
 
@@ -69,7 +80,12 @@ public sealed class Dimension
 
     /// <summary>Returns one of the possible values by its index, from 0 to <see cref="Count"/> - 1.</summary>
     internal Value ValueOf(long number) =>
-        this switch { { Categories: > 0 } => _parameter.Values[(int)number], { Steps: > 0 } => ValueAt((number + 0.5) / Steps), _ => Value.ForNumber(_parameter.Min + number) };
+        this switch
+        {
+            { Categories: > 0 } => _parameter.Values[(int)number],
+            { Steps: > 0 } => ValueAt((number + 0.5) / Steps),
+            _ => Value.ForNumber(_parameter.Min + number),
+        };
 
     /// <summary>Returns the coordinate of a value. Null if the search can't draw the value.</summary>
     public double? CoordinateOf(Value value)
@@ -79,7 +95,9 @@ public sealed class Dimension
             return _indices.TryGetValue(value, out var index) ? index : null;
         }
 
-        var (min, max, number) = (_parameter.Min, _parameter.Max, value.NumberValue);
+        var min = _parameter.Min;
+        var max = _parameter.Max;
+        var number = value.NumberValue;
         if (value.KindCase != Value.KindOneofCase.NumberValue || !(number >= min && number <= max))
         {
             return null;
@@ -110,7 +128,8 @@ public sealed class Dimension
     /// <summary>Returns the number at a coordinate of the range. Rounding may move the number slightly beyond min or max.</summary>
     private double NumberAt(double coordinate)
     {
-        var (min, max) = (_parameter.Min, _parameter.Max);
+        var min = _parameter.Min;
+        var max = _parameter.Max;
         if (Steps > 0)
         {
             return Round(min + (_step * Math.Min(Math.Floor(coordinate * Steps), Steps - 1)));

@@ -43,7 +43,12 @@ public static class Exact
     {
         if (!(x > 0) || double.IsInfinity(x))
         {
-            return x switch { 0 => double.NegativeInfinity, > 0 => x, _ => double.NaN };
+            return x switch
+            {
+                0 => double.NegativeInfinity,
+                > 0 => x,
+                _ => double.NaN,
+            };
         }
 
         // x = m 2^k with m in [√½, √2). The loop sums the series of ln m in (m - 1) / (m + 1).
@@ -54,11 +59,13 @@ public static class Exact
         );
         if (m < HalfRoot)
         {
-            (m, k) = (2 * m, k - 1);
+            m = 2 * m;
+            k = k - 1;
         }
 
         var s = (m - 1) / (m + 1);
-        var (square, sum) = (s * s, 0.0);
+        var square = s * s;
+        var sum = 0.0;
         for (var n = 23; n >= 1; n -= 2)
         {
             sum = (sum * square) + (1.0 / n);
@@ -90,7 +97,8 @@ public static class Exact
             return Density(x) / tail;
         }
 
-        var (term, sum) = (x, x);
+        var term = x;
+        var sum = x;
         for (var n = 3; Math.Abs(term) > 1e-18 * Math.Abs(sum); n += 2)
         {
             term *= x * x / n;

@@ -18,7 +18,8 @@ internal sealed class GaussianProcess
     /// <param name="settings">Hyperparameters: the logarithm of each dimension's length scale, and then that of the noise.</param>
     public GaussianProcess(Layout layout, double[][] points, double[] values, double[] settings)
     {
-        (_layout, _points) = (layout, points);
+        _layout = layout;
+        _points = points;
         var dimensions = settings.Length - 1;
         _rates = new double[dimensions];
         for (var j = 0; j < dimensions; j++)
@@ -75,7 +76,8 @@ internal sealed class GaussianProcess
     /// </summary>
     public static double NegativeLogPosterior(Layout layout, double[][] points, double[] values, double[] settings)
     {
-        var (model, dimensions) = (new GaussianProcess(layout, points, values, settings), settings.Length - 1);
+        var model = new GaussianProcess(layout, points, values, settings);
+        var dimensions = settings.Length - 1;
         var loss = (0.5 * points.Length * Exact.Ln(model._scale)) + (0.5 * model.LogDeterminant);
         var prior = PriorLogLength(dimensions);
         for (var j = 0; j < dimensions; j++)
@@ -107,7 +109,8 @@ internal sealed class GaussianProcess
                     var loss = NegativeLogPosterior(layout, points, values, settings);
                     if (loss < lowest)
                     {
-                        (lowest, helped) = (loss, true);
+                        lowest = loss;
+                        helped = true;
                         break;
                     }
 
@@ -124,7 +127,8 @@ internal sealed class GaussianProcess
     /// <summary>Returns the expected value at a point and its uncertainty.</summary>
     public (double Mean, double Deviation) Predict(double[] point)
     {
-        var (near, mean) = (new double[_points.Length], 0.0);
+        var near = new double[_points.Length];
+        var mean = 0.0;
         for (var i = 0; i < near.Length; i++)
         {
             near[i] = Kernel(point, _points[i]);
@@ -150,7 +154,8 @@ internal sealed class GaussianProcess
         var solved = new double[values.Length];
         for (var i = 0; i < solved.Length; i++)
         {
-            var (sum, row) = (values[i], _factor[i]);
+            var sum = values[i];
+            var row = _factor[i];
             for (var k = 0; k < i; k++)
             {
                 sum -= row[k] * solved[k];
@@ -168,12 +173,7 @@ internal sealed class GaussianProcess
         for (var j = 0; j < _rates.Length; j++)
         {
             var distance = a[j] - b[j];
-            square +=
-                _rates[j]
-                * (
-                    _layout.IsCategory[j] && distance != 0 ? 1
-                        : distance * distance
-                );
+            square += _rates[j] * (_layout.IsCategory[j] && distance != 0 ? 1 : distance * distance);
         }
 
         var r = Math.Sqrt(square);
@@ -196,7 +196,7 @@ internal sealed class GaussianProcess
             for (var j = 0; j < coordinates.Length; j++)
             {
                 var unused = IsCategory[j] ? -1 : 0.5;
-coordinates[j] = point.Uses(j) ? point.Coordinates[j] : unused;
+                coordinates[j] = point.Uses(j) ? point.Coordinates[j] : unused;
             }
 
             return coordinates;

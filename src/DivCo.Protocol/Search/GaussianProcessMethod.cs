@@ -111,8 +111,12 @@ internal sealed class GaussianProcessMethod : ISearchMethod
                     var isFree =
                         double.IsNaN(centre[j])
                         || (space.Dimensions[j].Categories > 0 && draws.Uniform(number++) < 2 * deviation);
-                    coordinates[j] =
-                        space.Dimensions[j] switch { var dimension when isFree => dimension.CoordinateFrom(draws.Uniform(number++)), { Categories: > 0 } => centre[j], _ => Math.Clamp(centre[j] + (deviation * draws.Normal(number++)), 0, 1) };
+                    coordinates[j] = space.Dimensions[j] switch
+                    {
+                        var dimension when isFree => dimension.CoordinateFrom(draws.Uniform(number++)),
+                        { Categories: > 0 } => centre[j],
+                        _ => Math.Clamp(centre[j] + (deviation * draws.Normal(number++)), 0, 1),
+                    };
                 }
 
                 Try(coordinates);
@@ -158,10 +162,8 @@ internal sealed class GaussianProcessMethod : ISearchMethod
     )
     {
         var best = finished.MinBy(result => result.ScoreOrWorst)!;
-        var (expected, around) = (
-            scale.ToScore(mean),
-            Math.Abs(scale.ToScore(mean + uncertainty) - scale.ToScore(mean))
-        );
+        var expected = scale.ToScore(mean);
+        var around = Math.Abs(scale.ToScore(mean + uncertainty) - scale.ToScore(mean));
         return $"gp: expected to reach {expected * results.Sign:G3} ± {around:G3}; best so far {best.Score * results.Sign:G3} (trial {best.Index})";
     }
 

@@ -51,10 +51,8 @@ public static class Goals
     public static double[] Combine(IReadOnlyList<IReadOnlyList<double>> scores, IReadOnlyList<double> weights)
     {
         var finite = scores.Where(score => score.All(double.IsFinite)).ToList();
-        var (low, high) = (
-            weights.Select((_, k) => finite.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray(),
-            weights.Select((_, k) => finite.Select(score => score[k]).DefaultIfEmpty(1).Max()).ToArray()
-        );
+        var low = weights.Select((_, k) => finite.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray();
+        var high = weights.Select((_, k) => finite.Select(score => score[k]).DefaultIfEmpty(1).Max()).ToArray();
         return
         [
             .. scores.Select(score =>
@@ -64,11 +62,13 @@ public static class Goals
                     return double.NaN;
                 }
 
-                var (largest, sum) = (0.0, 0.0);
+                var largest = 0.0;
+                var sum = 0.0;
                 for (var k = 0; k < weights.Count; k++)
                 {
                     var weighted = weights[k] * (high[k] > low[k] ? (score[k] - low[k]) / (high[k] - low[k]) : 0);
-                    (largest, sum) = (Math.Max(largest, weighted), sum + weighted);
+                    largest = Math.Max(largest, weighted);
+                    sum = sum + weighted;
                 }
 
                 return largest + (0.05 * sum);

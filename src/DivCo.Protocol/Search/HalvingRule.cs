@@ -71,7 +71,8 @@ internal sealed class HalvingRule : IStoppingRule
         }
 
         var own = trial.ScoreAt(rung)!.Value;
-        var (reached, better) = (0, 0);
+        var reached = 0;
+        var better = 0;
         foreach (var other in curves.Trials)
         {
             if (other.ScoreAt(rung) is { } score)
@@ -99,7 +100,9 @@ internal sealed class HalvingRule : IStoppingRule
 
     public (double Share, string Ground) EstimateSteps(int steps, Curves curves)
     {
-        var (rungs, made, left) = (Rungs(curves, steps).ToList(), 0.0, 1.0);
+        var rungs = Rungs(curves, steps).ToList();
+        var made = 0.0;
+        var left = 1.0;
         for (var i = 0; i <= rungs.Count; i++)
         {
             made += left * ((i < rungs.Count ? rungs[i] : steps) - (i > 0 ? rungs[i - 1] : 0));
@@ -130,15 +133,14 @@ internal sealed class HalvingRule : IStoppingRule
     /// <summary>Returns Kendall's tau-a between the values at a rung and the final ones.</summary>
     private static double Tau(List<Curve> trials, int rung)
     {
-        var (agreeing, pairs) = (0, 0);
+        var agreeing = 0;
+        var pairs = 0;
         for (var i = 0; i < trials.Count; i++)
         {
             for (var j = 0; j < i; j++)
             {
-                var (there, end) = (
-                    Compare(trials[i].ScoreAt(rung), trials[j].ScoreAt(rung)),
-                    Compare(trials[i].ScoreAt(trials[i].Steps), trials[j].ScoreAt(trials[j].Steps))
-                );
+                var there = Compare(trials[i].ScoreAt(rung), trials[j].ScoreAt(rung));
+                var end = Compare(trials[i].ScoreAt(trials[i].Steps), trials[j].ScoreAt(trials[j].Steps));
                 agreeing += there * end;
                 pairs++;
             }

@@ -29,7 +29,8 @@ internal sealed class MedianRule : IStoppingRule
             );
         }
 
-        var (own, median) = (Best(trial, step), others[others.Count / 2]);
+        var own = Best(trial, step);
+        var median = others[others.Count / 2];
         var standing = $"rank {others.Count(other => other < own) + 1} of {others.Count + 1} at step {step}";
         return own > median
             ? new StoppingDecision(TrialAction.Stop, $"{standing}, worse than the median")

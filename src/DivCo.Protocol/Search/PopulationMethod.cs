@@ -23,13 +23,19 @@ internal sealed class PopulationMethod : ISearchMethod, IStoppingRule
             return new QuasiRandomMethod().Next(space, results, draws);
         }
 
-        var (chosen, number) = (best[(int)(draws.Uniform(0) * best.Count)], 1);
+        var chosen = best[(int)(draws.Uniform(0) * best.Count)];
+        var number = 1;
         var coordinates = new double[space.Dimensions.Count];
         for (var j = 0; j < coordinates.Length; j++)
         {
-            var (resample, draw) = (draws.Uniform(number++) < ResampleProbability, draws.Uniform(number++));
-            coordinates[j] =
-                space.Dimensions[j] switch { var dimension when resample || !chosen.Point.Uses(j) => dimension.CoordinateFrom(draw), { Categories: > 0 } => chosen.Point.Coordinates[j], _ => Perturb(chosen.Point.Coordinates[j], draw) };
+            var resample = draws.Uniform(number++) < ResampleProbability;
+            var draw = draws.Uniform(number++);
+            coordinates[j] = space.Dimensions[j] switch
+            {
+                var dimension when resample || !chosen.Point.Uses(j) => dimension.CoordinateFrom(draw),
+                { Categories: > 0 } => chosen.Point.Coordinates[j],
+                _ => Perturb(chosen.Point.Coordinates[j], draw),
+            };
         }
 
         return new Proposal(

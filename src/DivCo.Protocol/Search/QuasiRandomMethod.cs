@@ -16,11 +16,9 @@ internal sealed class QuasiRandomMethod : ISearchMethod
     /// <param name="purpose">Name of the sequence. Sequences with different names are independent, even if their seed is the same.</param>
     public static double[] Coordinates(SearchSpace space, ulong seed, int index, string purpose = "spread")
     {
-        var (coordinates, ratio, shifts) = (
-            new double[space.Dimensions.Count],
-            Ratio(space.Dimensions.Count),
-            new Draws(seed, 0, purpose)
-        );
+        var coordinates = new double[space.Dimensions.Count];
+        var ratio = Ratio(space.Dimensions.Count);
+        var shifts = new Draws(seed, 0, purpose);
         for (var (j, power) = (0, 1.0); j < coordinates.Length; j++)
         {
             power /= ratio;
@@ -34,10 +32,12 @@ internal sealed class QuasiRandomMethod : ISearchMethod
     /// <summary>Returns the solution above 1 of x^(d + 1) = x + 1.</summary>
     private static double Ratio(int dimensions)
     {
-        var (low, high) = (1.0, 2.0);
+        var low = 1.0;
+        var high = 2.0;
         for (var turn = 0; turn < 60; turn++)
         {
-            var (middle, power) = ((low + high) / 2, 1.0);
+            var middle = (low + high) / 2;
+            var power = 1.0;
             for (var n = 0; n <= dimensions; n++)
             {
                 power *= middle;

@@ -23,7 +23,8 @@ internal sealed class RandomMethod : ISearchMethod
 
     private static Value ValueOf(Dimension dimension, double u)
     {
-        var (min, max) = (dimension.Parameter.Min, dimension.Parameter.Max);
+        var min = dimension.Parameter.Min;
+        var max = dimension.Parameter.Max;
         return dimension.Parameter switch
         {
             { Values.Count: > 0 } => dimension.Parameter.Values[(int)(u * dimension.Categories)],

@@ -34,14 +34,14 @@ internal sealed class TreeParzenMethod : ISearchMethod
                     .OrderBy(result => Draws.Mix(results.Seed ^ Draws.Mix((ulong)result.Index)))
                     .Take(MostBad)
                     .ToList();
-        var (likely, unlikely) = (
-            new ParzenMixture(space, good),
-            new ParzenMixture(space, [.. bad.OrderBy(result => result.Index)])
-        );
+        var likely = new ParzenMixture(space, good);
+        var unlikely = new ParzenMixture(space, [.. bad.OrderBy(result => result.Index)]);
 
         // 2. Draw candidates from the good trials' distribution, and take the one with the highest ratio. Points that were already tried would give
         // the same trial again, so take such a point only if there is no other.
-        var (best, highest, isKnown) = (Array.Empty<double>(), double.NegativeInfinity, true);
+        var best = Array.Empty<double>();
+        var highest = double.NegativeInfinity;
+        var isKnown = true;
         for (var candidate = 0; candidate < Candidates; candidate++)
         {
             var coordinates = likely.Draw(draws, candidate * (1 + (2 * space.Dimensions.Count)));
@@ -50,7 +50,9 @@ internal sealed class TreeParzenMethod : ISearchMethod
             var wasTried = good.Concat(bad).Any(result => result.Point.Coordinates.SequenceEqual(point.Coordinates));
             if ((isKnown && !wasTried) || (isKnown == wasTried && ratio > highest))
             {
-                (best, highest, isKnown) = (coordinates, ratio, wasTried);
+                best = coordinates;
+                highest = ratio;
+                isKnown = wasTried;
             }
         }
 
@@ -87,14 +89,18 @@ internal sealed class ParzenMixture
     /// <param name="trials">Trials, sorted by index.</param>
     public ParzenMixture(SearchSpace space, IReadOnlyList<Result> trials)
     {
-        var (count, dimensions) = (trials.Count, space.Dimensions.Count);
-        (_space, _weights) = (space, new double[count + 1]);
-        (_centres, _widths, _scales) = (new double[dimensions][], new double[dimensions][], new double[dimensions][]);
+        var count = trials.Count;
+        var dimensions = space.Dimensions.Count;
+        _space = space;
+        _weights = new double[count + 1];
+        _centres = new double[dimensions][];
+        _widths = new double[dimensions][];
+        _scales = new double[dimensions][];
         for (var i = 0; i < count; i++)
         {
             var rising = count - Newest;
             var rise = rising > 1 ? (1 - (1.0 / count)) * i / (rising - 1) : 0;
-_weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
+            _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
         }
 
         _weights[count] = 1;
@@ -137,7 +143,8 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
     /// used.</param>
     public double[] Draw(Draws draws, int number)
     {
-        var (chosen, rest) = (0, draws.Uniform(number));
+        var chosen = 0;
+        var rest = draws.Uniform(number);
         while (chosen < _weights.Length - 1 && rest >= _weights[chosen])
         {
             rest -= _weights[chosen++];
@@ -146,11 +153,9 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
         var coordinates = new double[_space.Dimensions.Count];
         for (var j = 0; j < coordinates.Length; j++)
         {
-            var (centre, first, second) = (
-                _centres[j][chosen],
-                draws.Uniform(number + 1 + (2 * j)),
-                draws.Uniform(number + 2 + (2 * j))
-            );
+            var centre = _centres[j][chosen];
+            var first = draws.Uniform(number + 1 + (2 * j));
+            var second = draws.Uniform(number + 2 + (2 * j));
             if (double.IsNaN(centre))
             {
                 coordinates[j] = _space.Dimensions[j].CoordinateFrom(first);
@@ -165,7 +170,8 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
             else
             {
                 var width = _widths[j][chosen];
-                var (low, high) = (Exact.Normal(-centre / width), Exact.Normal((1 - centre) / width));
+                var low = Exact.Normal(-centre / width);
+                var high = Exact.Normal((1 - centre) / width);
                 coordinates[j] = Math.Clamp(centre + (width * Exact.Quantile(low + (first * (high - low)))), 0, 1);
             }
         }
@@ -179,7 +185,8 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
         var density = 0.0;
         for (var i = 0; i < _weights.Length; i++)
         {
-            var (exponent, factor) = (0.0, _weights[i]);
+            var exponent = 0.0;
+            var factor = _weights[i];
             for (var j = 0; j < _space.Dimensions.Count; j++)
             {
                 if (!point.Uses(j))
@@ -187,11 +194,16 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
                     continue;
                 }
 
-                var (coordinate, centre) = (point.Coordinates[j], _centres[j][i]);
+                var coordinate = point.Coordinates[j];
+                var centre = _centres[j][i];
                 if (_space.Dimensions[j].Categories is > 0 and var categories)
                 {
-                    factor *=
-                        centre switch { double.NaN => 1.0 / categories, _ when coordinate == centre => OwnShare(categories), _ => (1 - OwnShare(categories)) / (categories - 1) };
+                    factor *= centre switch
+                    {
+                        double.NaN => 1.0 / categories,
+                        _ when coordinate == centre => OwnShare(categories),
+                        _ => (1 - OwnShare(categories)) / (categories - 1),
+                    };
                 }
                 else if (!double.IsNaN(centre))
                 {
@@ -215,7 +227,8 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
     /// </summary>
     private static double[] Widths(double[] centres)
     {
-        var (widths, count) = (new double[centres.Length], centres.Length - 1);
+        var widths = new double[centres.Length];
+        var count = centres.Length - 1;
         var order = Enumerable
             .Range(0, count)
             .Where(i => !double.IsNaN(centres[i]))
@@ -224,10 +237,8 @@ _weights[i] = i >= rising ? 1 : (1.0 / count) + rise;
             .ToArray();
         for (var at = 0; at < order.Length; at++)
         {
-            var (left, right) = (
-                at > 0 ? centres[order[at]] - centres[order[at - 1]] : -1,
-                at + 1 < order.Length ? centres[order[at + 1]] - centres[order[at]] : -1
-            );
+            var left = at > 0 ? centres[order[at]] - centres[order[at - 1]] : -1;
+            var right = at + 1 < order.Length ? centres[order[at + 1]] - centres[order[at]] : -1;
             var width =
                 order.Length == 1 ? Math.Max(centres[order[at]], 1 - centres[order[at]]) : Math.Max(left, right);
             widths[order[at]] = Math.Clamp(width, 1.0 / Math.Min(100, count + 2), 1);

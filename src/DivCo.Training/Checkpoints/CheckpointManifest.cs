@@ -1,9 +1,7 @@
-using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -179,130 +177,6 @@ public sealed record CheckpointManifest(
             throw new NotSupportedException(
                 $"manifest has format_version {version}; this release reads {CurrentFormatVersion}"
             );
-        }
-    }
-}
-
-/// <summary>A checkpoint that has been flushed to disk.</summary>
-/// <param name="Name">Folder name, such as <c>step-000200-e8</c>.</param>
-/// <param name="Path">Full path of the folder.</param>
-/// <param name="ManifestSha256">SHA-256 of manifest.json. All files of the checkpoint can be verified with it.</param>
-/// <param name="Manifest">Content of manifest.json.</param>
-public sealed record WrittenCheckpoint(string Name, string Path, string ManifestSha256, CheckpointManifest Manifest)
-{
-    /// <summary>Results of an evaluation. Null if the checkpoint wasn't evaluated, or if the evaluation hasn't finished.</summary>
-    public CheckpointEvaluation? Evaluation { get; init; }
-
-    /// <summary>Metrics of the checkpoint's sample images. Null if they haven't been computed yet.</summary>
-    public CheckpointEvaluation? Samples { get; init; }
-
-    /// <summary>True if the checkpoint has the metrics of its sample images.</summary>
-    public bool HasSampleMetrics => Samples is not null;
-
-    /// <summary>Metrics from the manifest, the sample images and the evaluation.</summary>
-    public IReadOnlyDictionary<string, double> Metrics =>
-        new SortedDictionary<string, double>(
-            Manifest
-                .Metrics.Concat(Samples?.Metrics ?? new Dictionary<string, double>())
-                .Concat(Evaluation?.Metrics ?? new Dictionary<string, double>())
-                .DistinctBy(metric => metric.Key)
-                .ToDictionary(),
-            StringComparer.Ordinal
-        );
-}
-
-/// <summary>Folder names of checkpoints, such as <c>step-000200-e8</c>: the number of completed steps and the quorum epoch of the writer.</summary>
-public static partial class CheckpointName
-{
-    /// <summary>Returns the folder name. The step has at least six digits, so names of the same epoch sort by step.</summary>
-    public static string Format(int step, uint epoch) => $"step-{step:D6}-e{epoch}";
-
-    /// <summary>
-    /// Parses a folder name. Accepts exactly the output of <see cref="Format"/>: no paths, and no other spelling of the same numbers.
-    /// </summary>
-    public static bool TryParse(string name, out int step, out uint epoch)
-    {
-        (step, epoch) = (0, 0);
-        Match match = Pattern().Match(name);
-        return match.Success
-            && int.TryParse(match.Groups[1].ValueSpan, NumberStyles.None, null, out step)
-            && uint.TryParse(match.Groups[2].ValueSpan, NumberStyles.None, null, out epoch)
-            && Format(step, epoch) == name;
-    }
-
-    [GeneratedRegex(@"\Astep-([0-9]{6,10})-e([0-9]{1,10})\z", RegexOptions.CultureInvariant)]
-    private static partial Regex Pattern();
-}
-
-/// <summary>Facts about a snapshot that aren't in its tensors, for the checkpoint's manifest.</summary>
-/// <param name="TrialId">Id of the trial, such as <c>fashion-tau/3</c>.</param>
-/// <param name="TrialHash">SHA-256 of the resolved trial.</param>
-/// <param name="Epoch">Quorum epoch in which the checkpoint is written.</param>
-/// <param name="HardwareClass">Device model, library version and settings that affect the bits of the weights.</param>
-/// <param name="Metrics">The trial's metrics at this step.</param>
-/// <param name="Trial">
-/// The resolved trial as JSON, for <c>trial.json</c>. With this file, the checkpoint can be used on its own. Null to leave the file out.
-/// </param>
-/// <param name="DatasetSha256">SHA-256 of the training data. Null if unknown.</param>
-/// <param name="ClassNames">Names of the classes, in order. Null if there are none.</param>
-/// <param name="Inexact">True if the trial resumed from a checkpoint with different arithmetic.</param>
-/// <param name="Networks">
-/// Network files exported from PyTorch, by file name: see <see cref="CheckpointFolder.NetworkFile"/>. Null if the trial has none.
-/// </param>
-/// <param name="Preparation">Settings with which the images of an image folder were resized and cropped. Null for other data sets.</param>
-public sealed record CheckpointFacts(
-    string TrialId,
-    string TrialHash,
-    uint Epoch,
-    string HardwareClass,
-    IReadOnlyDictionary<string, double> Metrics,
-    string? Trial = null,
-    string? DatasetSha256 = null,
-    IReadOnlyList<string>? ClassNames = null,
-    bool Inexact = false,
-    IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? Networks = null,
-    ImagePreparation? Preparation = null
-)
-{
-    /// <inheritdoc cref="CheckpointManifest.LabelVectors"/>
-    public IReadOnlyList<float[]>? LabelVectors { get; init; }
-
-    /// <inheritdoc cref="CheckpointManifest.PixelsSha256"/>
-    public string? PixelsSha256 { get; init; }
-}
-
-/// <summary>
-/// The state that a checkpoint stores. Everything else that a training needs to resume (counters, positions in the data, random streams) follows from
-/// the step.
-/// </summary>
-/// <param name="Step">Number of completed steps.</param>
-/// <param name="Weights">Parameters and buffers of all networks.</param>
-/// <param name="Moments">Moments of the optimizers.</param>
-public sealed record TrainingSnapshot(
-    int Step,
-    IReadOnlyList<TensorRecord> Weights,
-    IReadOnlyList<TensorRecord> Moments
-)
-{
-    /// <summary>Suffix for the name of a tensor's running average.</summary>
-    internal const string AverageSuffix = ".average";
-
-    /// <summary>Weights for generating images: the running average of each tensor that has one, otherwise the tensor itself.</summary>
-    public IReadOnlyList<TensorRecord> AveragedWeights
-    {
-        get
-        {
-            var byName = Weights.ToDictionary(tensor => tensor.Name);
-            var averages = byName.Keys.Select(name => name + AverageSuffix).ToHashSet();
-            return
-            [
-                .. from tensor in Weights
-                where !averages.Contains(tensor.Name)
-                select byName.GetValueOrDefault(tensor.Name + AverageSuffix, tensor) with
-                {
-                    Name = tensor.Name,
-                },
-            ];
         }
     }
 }

@@ -92,7 +92,14 @@ internal static class SafetensorsHeader
 
     /// <summary>Returns the reason why a tensor can't have this name. Null if it can. Valid names need no escaping in JSON.</summary>
     public static string? FindNameError(string name) =>
-        name switch { { Length: 0 or > MaxNameLength } => $"has {name.Length} characters; allowed: 1 to {MaxNameLength}", "__metadata__" => "is reserved by the format", _ when name.Any(c => c is < ' ' or > '~' or '"' or '\\') => "has a character that is not printable ASCII, or is \" or \\", _ => null };
+        name switch
+        {
+            { Length: 0 or > MaxNameLength } => $"has {name.Length} characters; allowed: 1 to {MaxNameLength}",
+            "__metadata__" => "is reserved by the format",
+            _ when name.Any(c => c is < ' ' or > '~' or '"' or '\\') =>
+                "has a character that is not printable ASCII, or is \" or \\",
+            _ => null,
+        };
 
     /// <summary>Returns the number of elements of <paramref name="shape"/>. Null if an array can't have this shape.</summary>
     public static int? LengthOf(IReadOnlyList<long> shape)
@@ -145,9 +152,3 @@ internal static class SafetensorsHeader
         [property: JsonPropertyName("data_offsets")] long[] DataOffsets
     );
 }
-
-/// <summary>A named float32 tensor. The values are in row-major order, and their number is the product of the shape.</summary>
-/// <param name="Name">1 to 512 printable ASCII characters, except quotation marks and backslashes.</param>
-/// <param name="Shape">Size of each dimension, outermost first. Empty for a scalar.</param>
-/// <param name="Values">Values of the tensor. They must not change while the record is in use.</param>
-public sealed record TensorRecord(string Name, IReadOnlyList<long> Shape, ReadOnlyMemory<float> Values);

@@ -13,7 +13,11 @@ internal sealed class UnfinishedFolder : IDisposable
 
     private readonly FileStream _alive;
 
-    private UnfinishedFolder(string path, FileStream alive) => (Path, _alive) = (path, alive);
+    private UnfinishedFolder(string path, FileStream alive)
+    {
+        Path = path;
+        _alive = alive;
+    }
 
     /// <summary>Temporary path to write to.</summary>
     public string Path { get; }

@@ -2,15 +2,6 @@ using DivCo.Protocol.Search;
 
 namespace DivCo.Training.Config;
 
-/// <summary>The curve along which a learning rate falls.</summary>
-public enum DecayCurve
-{
-    Constant,
-    Linear,
-    Cosine,
-    Exponential,
-}
-
 /// <summary>The schedule of the learning rate: a factor for each step of a training.</summary>
 /// <param name="DecayFrom">Number of steps before the rate starts to fall.</param>
 /// <param name="End">Number of steps after which the factor would reach <see cref="FinalFactor"/>.</param>

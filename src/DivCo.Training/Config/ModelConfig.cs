@@ -45,6 +45,15 @@ public sealed record ModelConfig
     }
 
     [Setting(
+        "model.architecture",
+        "Built-in networks. Classes: the paper's dcgan, or projection. Pairs: the paper's bicycle_gan, pix2pix, or modulated_unet. The last of each learns fastest.",
+        Values = ["dcgan", "projection", "bicycle_gan", "pix2pix", "modulated_unet"],
+        DefaultFrom = nameof(ArchitectureDefault),
+        When = nameof(FieldConditions.ChoiceOfNetworks)
+    )]
+    public NetworkArchitecture Architecture { get; init; }
+
+    [Setting(
         "model.width",
         "Channels of the first layers, which all other layers scale with.",
         Min = 1,
@@ -132,6 +141,12 @@ public sealed record ModelConfig
     public int CountRowsPerCall(int rows) =>
         ImageSize.Pixels <= 256 * 256 ? rows : Math.Clamp(16 * 256 * 256 / ImageSize.Pixels, 1, rows);
 
+    internal static FieldDefault ArchitectureDefault =>
+        new("dcgan; paired: bicycle_gan")
+        {
+            OfTrial = trial => trial.Task == TaskNames.Paired ? "bicycle_gan" : "dcgan",
+        };
+
     internal static FieldDefault ChannelsDefault =>
         new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };
 
@@ -167,12 +182,4 @@ public sealed record ModelConfig
 
         string? FileOf(string? network) => network is null ? null : networkFile(network);
     }
-}
-
-/// <summary>The normalisation between convolutions.</summary>
-public enum Norm
-{
-    None,
-    Batch,
-    Instance,
 }

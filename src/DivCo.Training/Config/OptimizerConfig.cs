@@ -11,8 +11,7 @@ public sealed record OptimizerConfig
         "Learning rate of Adam.",
         Above = 0,
         Max = 1,
-        Default = 2e-4,
-        Unpaired = 1e-4,
+        DefaultFrom = nameof(RateDefault),
         MayChange = true,
         OtherNames = ["learning_rate", "lr_g", "g_lr", "init_lr", "base_lr"]
     )]
@@ -23,7 +22,7 @@ public sealed record OptimizerConfig
         "Adam's decay for the mean of the gradients.",
         Min = 0,
         Below = 1,
-        Default = 0.5,
+        DefaultFrom = nameof(Beta1Default),
         MayChange = true,
         OtherNames = ["beta_1", "adam_beta1", "b1"]
     )]
@@ -34,7 +33,7 @@ public sealed record OptimizerConfig
         "Adam's decay for the mean of the squared gradients.",
         Min = 0,
         Below = 1,
-        Default = 0.999,
+        DefaultFrom = nameof(Beta2Default),
         MayChange = true,
         OtherNames = ["beta_2", "adam_beta2", "b2"]
     )]
@@ -45,8 +44,7 @@ public sealed record OptimizerConfig
         "Share of each weight that is added to its gradient (L2).",
         Min = 0,
         Max = 1,
-        Default = 1e-4,
-        Paired = 0.0,
+        DefaultFrom = nameof(WeightDecayDefault),
         MayChange = true,
         OtherNames = ["wd", "l2", "weightdecay"]
     )]
@@ -74,6 +72,18 @@ public sealed record OptimizerConfig
     public double Average { get; init; }
 
     public required LearningRateSchedule Schedule { get; init; }
+
+    /// <summary>Narrow networks learn faster with a higher rate.</summary>
+    internal static FieldDefault RateDefault =>
+        ByNetworks(FieldDefault.ByTask(2e-4, null, 1e-4), "0.032 / model.width, at most 0.002", model =>
+            0.032 / Math.Max(16, model.Width)
+        );
+
+    internal static FieldDefault Beta1Default => ByNetworks(FieldDefault.ByTask(0.5, null, null), "0", _ => 0);
+
+    internal static FieldDefault Beta2Default => ByNetworks(FieldDefault.ByTask(0.999, null, null), "0.99", _ => 0.99);
+
+    internal static FieldDefault WeightDecayDefault => ByNetworks(FieldDefault.ByTask(1e-4, 0.0, null), "0", _ => 0);
 
     internal static FieldDefault DecayFromDefault => new("half of steps") { OfTrial = trial => trial.Steps / 2 };
 
@@ -117,4 +127,14 @@ public sealed record OptimizerConfig
             Schedule = schedule,
         };
     }
+
+    /// <summary>Adds a default for the newer built-in networks to that of the papers.</summary>
+    private static FieldDefault ByNetworks(FieldDefault published, string text, Func<ModelSpec, double> newer) =>
+        new($"{published.Text}; projection and modulated_unet: {text}")
+        {
+            OfTrial = trial =>
+                trial.Model is { Architecture: "projection" or "modulated_unet" } model
+                    ? newer(model)
+                    : published.OfTrial!(trial),
+        };
 }

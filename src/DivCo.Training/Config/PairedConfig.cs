@@ -3,18 +3,9 @@ using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Config;
 
-/// <summary>Settings of the paired task. <see cref="UnpairedConfig"/> shares the last three.</summary>
+/// <summary>Settings of the paired task. <see cref="UnpairedConfig"/> shares them.</summary>
 public sealed record PairedConfig
 {
-    [Setting(
-        "model.architecture",
-        "BicycleGAN, which encodes images into latents, or pix2pix, which doesn't.",
-        Values = ["bicycle_gan", "pix2pix"],
-        Default = "bicycle_gan",
-        When = nameof(FieldConditions.BuiltInPairNetworks)
-    )]
-    public required PairedArchitecture Architecture { get; init; }
-
     [Setting(
         "encoder",
         "Network whose features the contrastive term compares; paired: generator or vae, unpaired: content or attribute.",
@@ -64,29 +55,4 @@ public sealed record PairedConfig
                     _ => "vae",
                 },
         };
-}
-
-/// <summary>The networks that the paired task trains.</summary>
-public enum PairedArchitecture
-{
-    /// <summary>A generator, an encoder of target images, and two image discriminators (Zhu et al., NeurIPS 2017).</summary>
-    BicycleGan,
-
-    /// <summary>
-    /// A generator and one discriminator that sees each condition with its image (Isola et al., CVPR 2017). The generator is deterministic if the
-    /// latent has no elements.
-    /// </summary>
-    Pix2Pix,
-}
-
-/// <summary>
-/// The features by which the contrastive term of the paired task compares images. The network that computes them gets no gradient from this term.
-/// </summary>
-public enum PairedEncoder
-{
-    /// <summary>Features from the downsampling path of the generator, with latent 0.</summary>
-    Generator,
-
-    /// <summary>The mean latent that BicycleGAN's encoder returns for an image.</summary>
-    Vae,
 }

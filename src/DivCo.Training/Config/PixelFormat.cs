@@ -137,7 +137,8 @@ public sealed record PixelFormat(
     )]
     internal static (PixelFormat? Images, PixelFormat? Inputs) Parse(TrialSpec trial)
     {
-        var (dataset, model) = (trial.Dataset, TrialSettings.Read<ModelConfig>(trial));
+        var dataset = trial.Dataset;
+        var model = TrialSettings.Read<ModelConfig>(trial);
         return (
             Create(model.Channels, dataset.Range, dataset.LabelMap),
             Create(model.InputChannels, dataset.InputRange, dataset.InputLabelMap)

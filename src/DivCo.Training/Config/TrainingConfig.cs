@@ -263,6 +263,14 @@ public sealed record TrainingConfig
     /// <summary>Settings of the unpaired task. Null for other tasks.</summary>
     public UnpairedConfig? Unpaired { get; init; }
 
+    /// <summary>True if DivCo's step has one generator and one discriminator, and updates them in turns.</summary>
+    internal bool IsAlternating =>
+        Task == TaskNames.ClassConditional
+        || (
+            Task == TaskNames.Paired
+            && Model is { Generator: not null } or { Architecture: NetworkArchitecture.ModulatedUNet }
+        );
+
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
     internal TrialSpec Spec { get; init; } = new();
 
@@ -271,7 +279,7 @@ public sealed record TrainingConfig
 
     /// <summary>The term only acts if tau is near the distance between the features of two images. docs/settings.md has the measurements.</summary>
     internal static FieldDefault TauDefault =>
-        new("1; encoder vae or attribute: 0.1; generator or content: 0.01; your own image-to-image networks: 0.03")
+        new("1; encoder vae or attribute: 0.1; generator or content: 0.01; other image-to-image networks: 0.03")
         {
             OfTrial = trial =>
                 trial switch
@@ -353,8 +361,3 @@ public sealed record ObjectiveTerm(string Name, double Weight)
             select new ObjectiveTerm(objective.Name, objective.WeightIn(trial)),
         ];
 }
-
-/// <summary>
-/// Thrown if a trial can't be trained with its settings. The message names the field, the value, the allowed values and what to change.
-/// </summary>
-public sealed class TrainingConfigException(string message, Exception? inner = null) : Exception(message, inner);

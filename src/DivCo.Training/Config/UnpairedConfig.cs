@@ -48,31 +48,3 @@ public sealed record UnpairedConfig
             LambdaKl = trial.LambdaKl,
         };
 }
-
-/// <summary>
-/// The loss that keeps a translated image similar to its source in the unpaired task. The choice also determines which networks the task has.
-/// </summary>
-public enum Reconstruction
-{
-    /// <summary>
-    /// DRIT (Lee et al., ECCV 2018): every image is reconstructed twice, once from its own content and attribute, and once from the contents and
-    /// attributes of the two translations. A content discriminator removes information about the domain from the content.
-    /// </summary>
-    CrossCycle,
-
-    /// <summary>
-    /// Cycle consistency (Zhu et al., ICCV 2017): an image that is translated to the other domain and back must look like the original. There is no
-    /// attribute encoder, so the way back uses latent 0.
-    /// </summary>
-    Cycle,
-}
-
-/// <summary>The features that the contrastive term of the unpaired task compares. The term doesn't train the encoder that computes them.</summary>
-public enum UnpairedEncoder
-{
-    /// <summary>The pooled output of the content encoder.</summary>
-    Content,
-
-    /// <summary>The mean of the distribution that the attribute encoder returns for an image.</summary>
-    Attribute,
-}

@@ -5,7 +5,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Rules;
-using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Data;
 
@@ -113,7 +112,8 @@ public static class DatasetCatalog
         Func<DatasetRequest, (string Fingerprint, Func<Dataset> Open)> find
     )
     {
-        var (opened, askedAt) = (_opened.GetOrAdd(key, _ => new Opened()), Stopwatch.GetTimestamp());
+        var opened = _opened.GetOrAdd(key, _ => new Opened());
+        var askedAt = Stopwatch.GetTimestamp();
         while (!opened.Gate.TryEnter(TimeSpan.FromMilliseconds(100)))
         {
             ReadingScope.Report(opened.Progress);
@@ -129,7 +129,9 @@ public static class DatasetCatalog
                 var began = Stopwatch.GetTimestamp();
                 var (fingerprint, open) = find(key);
                 dataset = dataset is not null && fingerprint == opened.Fingerprint ? dataset : open();
-                (opened.Fingerprint, opened.CheckedAt, opened.Dataset) = (fingerprint, began, new(dataset));
+                opened.Fingerprint = fingerprint;
+                opened.CheckedAt = began;
+                opened.Dataset = new(dataset);
             }
 
             Keep(dataset);
@@ -221,36 +223,4 @@ public static class DatasetCatalog
 
         public WeakReference<Dataset> Dataset { get; set; } = new(null!);
     }
-}
-
-/// <summary>Matches tasks with data sets: each task needs one kind of data, and each data set holds one kind.</summary>
-public static class DatasetKinds
-{
-    /// <summary>
-    /// Returns the kind of data that a task needs. For an unknown task, returns labelled images, because other code reports the error.
-    /// </summary>
-    public static DatasetKind NeededBy(string task) =>
-        task switch
-        {
-            TaskNames.Paired => DatasetKind.ImagePairs,
-            TaskNames.Unpaired => DatasetKind.ImageDomains,
-            TaskNames.Tensors => DatasetKind.Tensors,
-            _ => DatasetKind.LabelledImages,
-        };
-
-    /// <summary>Returns the task that trains on a kind of data.</summary>
-    public static string TaskOf(DatasetKind kind) =>
-        kind switch
-        {
-            DatasetKind.ImagePairs => TaskNames.Paired,
-            DatasetKind.ImageDomains => TaskNames.Unpaired,
-            DatasetKind.Tensors => TaskNames.Tensors,
-            _ => TaskNames.ClassConditional,
-        };
-
-    internal static TrainingConfigException Mismatch(Dataset dataset, string task) =>
-        new(
-            $"trial.dataset.name: {dataset.Name} holds {DatasetRules.Kind(TaskOf(dataset.Kind))}, but task {task} trains on {DatasetRules.Kind(task)}; "
-                + $"allowed: {string.Join(", ", KnownDataset.Names(set => set.Tasks.Contains(task)))}."
-        );
 }

@@ -162,7 +162,8 @@ internal static class SobelEdges
             var below = Row(levels, y + 1, size);
             for (var x = 0; x < size; x++)
             {
-                var (left, right) = (Math.Max(x - 1, 0), Math.Min(x + 1, size - 1));
+                var left = Math.Max(x - 1, 0);
+                var right = Math.Min(x + 1, size - 1);
                 var across =
                     above[right] + (2 * row[right]) + below[right] - above[left] - (2 * row[left]) - below[left];
                 var down = below[left] + (2 * below[x]) + below[right] - above[left] - (2 * above[x]) - above[right];

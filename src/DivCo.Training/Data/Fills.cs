@@ -114,18 +114,22 @@ internal sealed record FillsFigure(byte[] Parts, int Grey)
 
     public static FillsFigure Draw(int number, int size, int greys)
     {
-        var (shape, width, height) = (
-            Below(0, Shapes),
-            MinSide + Below(1, MaxSide - MinSide + 1),
-            MinSide + Below(2, MaxSide - MinSide + 1)
-        );
-        var (left, top) = (Below(3, size - width + 1), Below(4, size - height + 1));
+        var shape = Below(0, Shapes);
+        var width = MinSide + Below(1, MaxSide - MinSide + 1);
+        var height = MinSide + Below(2, MaxSide - MinSide + 1);
+        var left = Below(3, size - width + 1);
+        var top = Below(4, size - height + 1);
         var parts = new byte[size * size];
         for (var i = 0; i < parts.Length; i++)
         {
-            var (x, y) = ((i % size) - left, (i / size) - top);
-            parts[i] =
-                Covers(x, y) switch { false => Outside, true when Covers(x - 1, y) && Covers(x + 1, y) && Covers(x, y - 1) && Covers(x, y + 1) => Inside, true => Outline };
+            var x = (i % size) - left;
+            var y = (i / size) - top;
+            parts[i] = Covers(x, y) switch
+            {
+                false => Outside,
+                true when Covers(x - 1, y) && Covers(x + 1, y) && Covers(x, y - 1) && Covers(x, y + 1) => Inside,
+                true => Outline,
+            };
         }
 
         return new FillsFigure(parts, Below(5, greys));

@@ -29,7 +29,8 @@ public static class LabelVector
     /// <exception cref="FormatException">An attribute is unknown, or its value isn't a number.</exception>
     public static float[] Parse(IReadOnlyList<string> names, string text)
     {
-        var (known, vector) = (names.ToList(), new float[names.Count]);
+        var known = names.ToList();
+        var vector = new float[names.Count];
         foreach (var part in text == Zero && !known.Contains(Zero) ? [] : text.Split(','))
         {
             var words = part.Split('=', 2, StringSplitOptions.TrimEntries);

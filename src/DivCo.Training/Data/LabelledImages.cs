@@ -2,17 +2,6 @@ using DivCo.Protocol;
 
 namespace DivCo.Training.Data;
 
-/// <summary>Images that each have a condition: a class or another image.</summary>
-public abstract class ConditionedImages(string name, int channels, ImageSize imageSize, string sha256)
-    : Dataset(name, channels, imageSize, sha256)
-{
-    /// <summary>Number of images or pairs.</summary>
-    public abstract int Count { get; }
-
-    /// <summary>Copies an image and its condition, with the same augmentation for both.</summary>
-    internal abstract void CopySample(int index, Augmentation augmentation, Span<float> condition, Span<float> image);
-}
-
 /// <summary>Images with one label each. A label stands for a class, or for a vector of attributes.</summary>
 public abstract class LabelledImages(string name, int channels, ImageSize imageSize, string sha256)
     : ConditionedImages(name, channels, imageSize, sha256)

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Protocol;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Data;
@@ -19,7 +20,6 @@ public sealed class Modes : LabelledImages
     private const double NoiseAmplitude = 0.1; // each pixel gets its own uniform noise of -0.1 to 0.1; the result is clipped to [-1, 1]
     private const int NoiseBlock = 256; // pixels whose noise is drawn in one call
     private const int ImagesPerMode = 256; // in the training split; the test split has half as many
-    
 
     // A fixed seed: every trial gets the same images.
     private static readonly PhiloxStream _noise = new(seed: 0, StreamPurpose.SyntheticData);
@@ -62,7 +62,10 @@ public sealed class Modes : LabelledImages
 
     /// <summary>Creates the training or test images.</summary>
     /// <exception cref="DatasetException">The data set doesn't exist in this image size or number of channels.</exception>
-    public static Modes Create(ImageSize imageSize, int channels, Split split = Split.Train) => DatasetRules.FindModesError(imageSize, channels) is var (field, error) ? throw new DatasetException($"{field}: {error}.") : new Modes(imageSize, channels, split);
+    public static Modes Create(ImageSize imageSize, int channels, Split split = Split.Train) =>
+        DatasetRules.FindModesError(imageSize, channels) is var (field, error)
+            ? throw new DatasetException($"{field}: {error}.")
+            : new Modes(imageSize, channels, split);
 
     /// <inheritdoc/>
     public override int Label(int index)

@@ -85,7 +85,8 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
     /// <param name="values">Receives [model channels, height, width].</param>
     public void CopyTo(Span<float> values, Rectangle window)
     {
-        var (plane, bytes) = (window.Width * window.Height, Format.ValueBytes);
+        var plane = window.Width * window.Height;
+        var bytes = Format.ValueBytes;
         var isPlain = Format is { Type: PixelFormat.Bytes, Range: null, Labels: null };
         var run = window.Size == new Size(Width, Height) ? Channels * plane : window.Width;
         for (var start = 0; start < Channels * plane; start += run)
@@ -176,7 +177,9 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
             return WithLabelValues().ConvertTo(format);
         }
 
-        var (numbers, plane, channels) = (ToNumbers(), Width * Height, format.HasColours ? 3 : format.Channels);
+        var numbers = ToNumbers();
+        var plane = Width * Height;
+        var channels = format.HasColours ? 3 : format.Channels;
         Func<int, double> stored = i => numbers[i];
         Func<int, double> number = (Channels, channels) switch
         {
@@ -187,7 +190,8 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
         };
         if (format.Labels is not null)
         {
-            var (labels, isColour) = (format.ListLabelValues(), format.HasColours);
+            var labels = format.ListLabelValues();
+            var isColour = format.HasColours;
             return Create(Size, format, i =>
                 FindLabel(labels, isColour ? Mix(number, i, 1 << 16, 1 << 8, 1) : number(i), isColour)
             );
@@ -213,7 +217,8 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
             return this;
         }
 
-        var (labels, plane) = (Format.ListLabelValues(), Width * Height);
+        var labels = Format.ListLabelValues();
+        var plane = Width * Height;
         var type = labels.Max() > byte.MaxValue ? PixelFormat.Words : PixelFormat.Bytes;
         return Format.HasColours
             ? Create(Size, new(3, PixelFormat.Bytes), i => (labels[Levels[i % plane]] >> (16 - (i / plane * 8))) & 0xFF)
@@ -270,10 +275,8 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
         var numbers = ToNumbers();
         return Create(size, Format, i =>
         {
-            var (y, x) = (
-                find(i / size.Width % size.Height, Height, size.Height),
-                find(i % size.Width, Width, size.Width)
-            );
+            var y = find(i / size.Width % size.Height, Height, size.Height);
+            var x = find(i % size.Width, Width, size.Width);
             return numbers[(((i / size.Pixels * Height) + y) * Width) + x];
         });
     }

@@ -43,7 +43,8 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
         {
             if (epoch != _epoch)
             {
-                (_epoch, _order) = (epoch, Order(seed, epoch, count));
+                _order = Order(seed, epoch, count);
+                _epoch = epoch;
             }
 
             return _order.AsSpan(batch * batchSize, batchSize);

@@ -80,7 +80,8 @@ internal readonly record struct EvaluationCall(SampleChunk Chunk, bool IsPairs)
     public static ConditionValues DecodePairs(ReadOnlySpan<byte> bytes, EvaluationShape shape)
     {
         const int one = EvaluationPlan.PairImages * sizeof(double);
-        var (distances, errors) = (shape.HasDistances ? one : 0, shape.HasErrors ? one : 0);
+        var distances = shape.HasDistances ? one : 0;
+        var errors = shape.HasErrors ? one : 0;
         return new ConditionValues(
             MemoryMarshal.Cast<byte, double>(bytes[..distances]).ToArray(),
             MemoryMarshal.Cast<byte, double>(bytes.Slice(distances, errors)).ToArray(),

@@ -14,7 +14,8 @@ internal sealed class EvaluationNets : IDisposable
     public EvaluationNets(EvaluationSettings settings, Dataset training, string cacheFolder, ComputeDevice device)
     {
         settings.Check();
-        (Device, Cache) = (device, new FeatureCache(cacheFolder));
+        Device = device;
+        Cache = new FeatureCache(cacheFolder);
         try
         {
             Features = settings.WantsFeatures

@@ -41,7 +41,8 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
         if (dataset is ImageDomains domains)
         {
             // Generate the same number of images for both directions of translation, even if the domains differ in size.
-            var (toA, pairsToA) = (samples / 2, Math.Max(1, pairConditions / 2));
+            var toA = samples / 2;
+            var pairsToA = Math.Max(1, pairConditions / 2);
             int[] each = [.. OfImages(domains.CountA, samples - toA, seed), .. OfImages(domains.CountB, toA, seed)];
             return new EvaluationPlan(
                 Cut(each),
@@ -92,7 +93,8 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
             seen[images.Label(i)]++;
         }
 
-        var (before, given) = (0L, 0);
+        var before = 0L;
+        var given = 0;
         for (var label = 0; label < counts.Length; label++)
         {
             before += seen[label];

@@ -41,7 +41,10 @@ public sealed class Evaluator : IDisposable
     {
         ArgumentException.ThrowIfNullOrEmpty(cacheFolder);
         TorchRuntime.EnterThread();
-        (_settings, _training, _test, _runner) = (settings, training, test, runner);
+        _settings = settings;
+        _training = training;
+        _test = test;
+        _runner = runner;
         _nets = new EvaluationNets(settings, training, cacheFolder, device);
         try
         {

@@ -33,7 +33,8 @@ public sealed class GanJudge : IDisposable
     /// <exception cref="EvaluationException">The program's file with the network is missing or damaged.</exception>
     public GanJudge(Dataset training, Dataset? heldOut, CancellationToken abort)
     {
-        (_training, _abort) = (training, abort);
+        _training = training;
+        _abort = abort;
         var isEnough =
             heldOut is not null
             && RealImages.Targets(heldOut).All(images => images.Count >= ImageDistance.LeastHeldOut);

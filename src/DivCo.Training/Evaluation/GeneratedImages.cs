@@ -103,7 +103,8 @@ internal sealed class GeneratedImages(
         }
 
         var pairs = (ImagePairs)test;
-        var (pixels, target) = (ComputeDevice.Read<float>(images), new float[test.ImageLength]);
+        var pixels = ComputeDevice.Read<float>(images);
+        var target = new float[test.ImageLength];
         pairs.CopyPair(condition, Augmentation.None, new float[pairs.InputLength], target);
         return new ConditionValues(
             distances,
@@ -118,7 +119,8 @@ internal sealed class GeneratedImages(
     private double[] Distances(Tensor vectors, int condition)
     {
         var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, settings.Seed, condition);
-        var (one, other) = (Rows(pairs.Select(pair => pair.One)), Rows(pairs.Select(pair => pair.Other)));
+        var one = Rows(pairs.Select(pair => pair.One));
+        var other = Rows(pairs.Select(pair => pair.Other));
         var difference = vectors.index_select(0, one).to(float64) - vectors.index_select(0, other).to(float64);
         return ComputeDevice.Read<double>(difference.mul(difference).sum(dim: 1));
     }

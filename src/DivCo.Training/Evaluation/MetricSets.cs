@@ -80,7 +80,8 @@ internal static class MetricSets
         BatchRunner runner
     )
     {
-        var (shape, conditions) = (images.Shape, generated.Conditions);
+        var shape = images.Shape;
+        var conditions = generated.Conditions;
         var ofEach = $"{conditions.Count} conditions, {EvaluationPlan.PairImages}";
         var sets = new List<MetricSet>();
         if (nets.Features is { } net)
@@ -150,7 +151,8 @@ internal static class MetricSets
 
         if (shape.HasModes)
         {
-            var (hits, total) = (generated.ModeHits, ((Modes)images.Test).Classes * Modes.ModesPerClass);
+            var hits = generated.ModeHits;
+            var total = ((Modes)images.Test).Classes * Modes.ModesPerClass;
             Add(
                 "pixels",
                 $"the {total} known modes",

@@ -24,7 +24,8 @@ internal static class OwnMetrics
         CancellationToken abort
     )
     {
-        var (model, device) = (config.Model, task.Device);
+        var model = config.Model;
+        var device = task.Device;
         var shapes = MetricInputs.Describe(config, images?.ConditionShape ?? model.ImageSize.Shape(model.Channels));
         var count = images?.Count ?? task.Conditions;
         var sampler = new ShardedSampler(seed: 0, count, Math.Min(count, Samples));
@@ -45,7 +46,8 @@ internal static class OwnMetrics
             using var scope = NewDisposeScope();
             var drawn = new HostTensor<float>(1, task.LatentDim);
             LatentAugmentation.DrawNormals(stream, 0, index, 0, drawn.Values);
-            var (latents, (condition, real)) = (device.Upload(drawn), Read(index));
+            var latents = device.Upload(drawn);
+            var (condition, real) = Read(index);
             var generated = device.Evaluate(() =>
                 task.Generate(state, images is null ? index : 0, drawn.Tensor, condition)
             );
@@ -60,10 +62,8 @@ internal static class OwnMetrics
                 return (task.ConditionImage(index)!.unsqueeze(0), null);
             }
 
-            var (condition, real) = (
-                new HostTensor<float>([1, .. shapes.Condition]),
-                new HostTensor<float>([1, .. shapes.Generated])
-            );
+            var condition = new HostTensor<float>([1, .. shapes.Condition]);
+            var real = new HostTensor<float>([1, .. shapes.Generated]);
             images.CopySample(index, Augmentation.None, condition.Values, real.Values);
             return (device.Upload(condition), device.Upload(real));
         }

@@ -61,7 +61,8 @@ internal sealed record RealImages(int Count, CopyImage Copy)
     public float[] Describe(int[] indices, Dataset form, IFeatureNet net, ComputeDevice device, BatchRunner runner)
     {
         var rows = Math.Clamp(ValuesPerBatch / form.ImageLength, 1, EvaluationPlan.Rows);
-        var (features, batches) = (new float[indices.Length * net.Length], indices.Chunk(rows).ToList());
+        var features = new float[indices.Length * net.Length];
+        var batches = indices.Chunk(rows).ToList();
         foreach (var (batch, found) in runner.Run("analysing real images", batches.Count, Compute).Index())
         {
             found.CopyTo(features, batch * rows * net.Length);

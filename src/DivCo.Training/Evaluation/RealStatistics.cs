@@ -25,7 +25,8 @@ internal sealed class RealStatistics
         BatchRunner runner
     )
     {
-        var (samples, seed) = (settings.Samples / RealImages.Targets(reference).Count, settings.Seed);
+        var samples = settings.Samples / RealImages.Targets(reference).Count;
+        var seed = settings.Seed;
         if (nets.Features is { } net)
         {
             var real = RealImages.Targets(reference)[target];
@@ -72,7 +73,8 @@ internal sealed class RealStatistics
 
             float[] Cluster()
             {
-                var (pixels, image) = (new float[places.Length * dimensions.Length], new float[reference.ImageLength]);
+                var pixels = new float[places.Length * dimensions.Length];
+                var image = new float[reference.ImageLength];
                 foreach (var (i, place) in places.Index())
                 {
                     runner.Abort.ThrowIfCancellationRequested();

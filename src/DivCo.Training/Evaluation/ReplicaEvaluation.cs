@@ -20,7 +20,8 @@ internal sealed class ReplicaEvaluation : IDisposable
     /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
     public ReplicaEvaluation(TrialEvaluation evaluation, TrainingConfig config, Dataset training, ComputeDevice device)
     {
-        (Evaluation, _training) = (evaluation, training);
+        Evaluation = evaluation;
+        _training = training;
         _nets = new EvaluationNets(evaluation.Settings, training, evaluation.CacheFolder, device);
         Task = TaskCatalog.CreateBlank(config.WithoutTraining(), evaluation.Test, device);
         Images = GeneratedImages.Create(Task, evaluation.Settings, _nets, evaluation.Test);
@@ -50,7 +51,8 @@ internal sealed class ReplicaEvaluation : IDisposable
             lock (_gate)
             {
                 TorchRuntime.EnterThread();
-                var (computed, runner) = (results(), new BatchRunner(1, abort));
+                var computed = results();
+                var runner = new BatchRunner(1, abort);
                 _real ??= RealStatistics.Compute(settings, _nets, _training, Evaluation.Test, runner);
                 return (
                     MetricSet.Merge(MetricSets.Compute(settings, _nets, _real, Images, computed, runner)),

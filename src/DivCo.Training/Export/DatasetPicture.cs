@@ -14,10 +14,8 @@ public static class DatasetPicture
     /// <param name="seed">The trial's seed, which determines how images are cropped and mirrored.</param>
     public static byte[] EncodePng(Dataset dataset, ulong seed)
     {
-        var (size, colours) = (
-            FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize),
-            SampleGrid.CountColours(dataset)
-        );
+        var size = FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize);
+        var colours = SampleGrid.CountColours(dataset);
         var rows = ListRows(dataset, new AugmentationStream(seed));
         var cells = new float[rows.Length * Columns * colours * size.Pixels];
         Array.Fill(cells, Empty);

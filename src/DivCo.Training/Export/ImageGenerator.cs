@@ -85,7 +85,8 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public float[] Interpolate(int condition, double share)
     {
         var ends = RandomLatents(condition, 2);
-        var (from, to) = (ends[..LatentDim], ends[LatentDim..]);
+        var from = ends[..LatentDim];
+        var to = ends[LatentDim..];
         var (first, second) = Weights(from, to, share);
         return [.. from.Zip(to, (one, other) => (float)((first * one) + (second * other)))];
     }
@@ -108,7 +109,9 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     internal float[] Generate(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
-        var (task, height, width) = (model.Task, input?.Height ?? ImageSize.Height, input?.Width ?? ImageSize.Width);
+        var task = model.Task;
+        var height = input?.Height ?? ImageSize.Height;
+        var width = input?.Width ?? ImageSize.Width;
         var length = Channels * height * width;
         var images = new float[checked(count * length)];
         for (var first = 0; first < count; first += Rows)
@@ -159,72 +162,19 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
 
     private static (double First, double Second) Weights(float[] from, float[] to, double share)
     {
-        var (dot, one, other) = (0.0, 0.0, 0.0);
+        var dot = 0.0;
+        var one = 0.0;
+        var other = 0.0;
         for (var i = 0; i < from.Length; i++)
         {
-            (dot, one, other) = (
-                dot + ((double)from[i] * to[i]),
-                one + ((double)from[i] * from[i]),
-                other + ((double)to[i] * to[i])
-            );
+            dot = dot + ((double)from[i] * to[i]);
+            one = one + ((double)from[i] * from[i]);
+            other = other + ((double)to[i] * to[i]);
         }
 
         var angle = Math.Acos(Math.Clamp(dot / Math.Sqrt(one * other), -1, 1));
         return angle is < 1e-6 or > Math.PI - 1e-6
             ? (1 - share, share)
             : (Math.Sin((1 - share) * angle) / Math.Sin(angle), Math.Sin(share * angle) / Math.Sin(angle));
-    }
-}
-
-/// <summary>
-/// Generates images in evaluation mode from latents that are the same at every checkpoint. Every call generates the same number of images, regardless
-/// of the batch size and shards, because another number would change the last bits of the result.
-/// </summary>
-internal static class FixedSamples
-{
-    /// <summary>Number of latents for each condition.</summary>
-    public const int PerCondition = 16;
-
-    /// <summary>Returns the size at which samples are shown, and their diversity is measured. It has at most 256 pixels on a side, and 2^20 values in all channels.</summary>
-    public static ImageSize SizeOf(int channels, ImageSize size)
-    {
-        var scale = Math.Min(1, Math.Min(256.0 / size.Longer, Math.Sqrt((1 << 20) / ((double)channels * size.Pixels))));
-        return new(Scale(size.Height), Scale(size.Width));
-
-        int Scale(int side) => Math.Max(1, (int)Math.Round(side * scale));
-    }
-
-    /// <summary>Fills [count, latent dim] with the latents of a condition, from number <paramref name="first"/> on.</summary>
-    public static void DrawLatents(GanTask task, ulong seed, int condition, int first, Span<float> latents)
-    {
-        var (stream, dim) = (new PhiloxStream(seed, StreamPurpose.EvaluationLatent), task.LatentDim);
-        for (var i = 0; i * dim < latents.Length; i++)
-        {
-            var sample = task.HasAttributes ? 0 : condition;
-            LatentAugmentation.DrawNormals(stream, 0, sample, first + i, latents.Slice(i * dim, dim));
-        }
-    }
-
-    /// <param name="state">The task's state, or a copy of it.</param>
-    /// <returns>[picture conditions, 16, C, H, W] in [-1, 1], scaled down to <see cref="SizeOf"/>.</returns>
-    public static float[] Generate(GanTask task, IReadOnlyList<FlatTensors> state, ulong seed, CancellationToken abort)
-    {
-        float[] images = [];
-        var conditions = task.PictureConditions;
-        for (var row = 0; row < conditions.Count; row++)
-        {
-            abort.ThrowIfCancellationRequested();
-            using var scope = NewDisposeScope();
-            var latents = new HostTensor<float>(PerCondition, task.LatentDim);
-            var condition = conditions[row];
-            DrawLatents(task, seed, condition, first: 0, latents.Values);
-            var whole = task.Device.Evaluate(() => task.Generate(state, condition, latents.Tensor));
-            var (size, values) = (Layers.SizeOf(whole), ComputeDevice.Read<float>(whole));
-            var generated = AreaResize.Apply(values, size, SizeOf((int)whole.shape[1], size));
-            images = images.Length > 0 ? images : new float[conditions.Count * generated.Length];
-            generated.CopyTo(images.AsSpan(row * generated.Length));
-        }
-
-        return images;
     }
 }

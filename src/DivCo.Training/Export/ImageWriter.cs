@@ -7,12 +7,6 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Training.Export;
 
-/// <summary>A condition for which <see cref="ImageWriter"/> generates images.</summary>
-/// <param name="Number">The model's number of the condition. With an input, it only selects the direction of the translation.</param>
-/// <param name="Name">Start of the paths of its images, below the output folder.</param>
-/// <param name="Input">An image to translate. Null to use the model's own condition.</param>
-public sealed record ImageCondition(int Number, string Name, InputImage? Input = null);
-
 /// <summary>Returns the latent of an image, [latent dim].</summary>
 /// <param name="condition">The <see cref="ImageCondition.Number"/>, which is the same for all inputs.</param>
 /// <param name="index">Index of the image, among those of its condition.</param>
@@ -105,7 +99,8 @@ public sealed class ImageWriter(
             .OfType<string>()
             .Distinct()
             .ToList();
-        var (channels, size) = (generator.Colours, generator.ImageSize);
+        var channels = generator.Colours;
+        var size = generator.ImageSize;
         var labels = conditions
             .Take(Rows)
             .Select(condition =>
@@ -178,7 +173,8 @@ public sealed class ImageWriter(
             [.. indices.SelectMany(index => latents(number, index))],
             input
         );
-        var (length, size) = (images.Length / indices.Count, input?.Size ?? generator.ImageSize);
+        var length = images.Length / indices.Count;
+        var size = input?.Size ?? generator.ImageSize;
         foreach (var index in indices)
         {
             var image = new ArraySegment<float>(images, (index - first) * length, length);

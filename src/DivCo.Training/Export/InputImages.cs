@@ -94,7 +94,8 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
     /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>
     internal static Pixels Read(InputImage input, PixelFormat format, TrainingConfig config, bool isScaled)
     {
-        var (size, dataset) = (config.Model.ImageSize, config.Dataset);
+        var size = config.Model.ImageSize;
+        var dataset = config.Dataset;
         var form = new ImageForm(
             [format],
             isScaled && !dataset.HasPatches ? size : default(ImageSize?),
@@ -109,7 +110,8 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
     private static IEnumerable<InputImage> ListPack(string path, string folder, int side)
     {
         var pack = DataPack.Map(path, "--input");
-        var (rows, kind) = (pack.Index.Rows, pack.Index.Description.Kind);
+        var rows = pack.Index.Rows;
+        var kind = pack.Index.Description.Kind;
         if (kind == DatasetKind.Tensors)
         {
             throw new DatasetException($"--input: {path} has named tensors, but this model needs images.");

@@ -77,7 +77,7 @@ public static partial class PyTorchExport
             Path.Combine(folder, Added("config.json")),
             JsonSerializer.Serialize(new { ModelType = "divco", Architectures = (string[])[config.Task] }, _json) + "\n"
         );
-        File.WriteAllText(Path.Combine(folder, Added("generator.py")), PythonOf(config.Task));
+        File.WriteAllText(Path.Combine(folder, Added("generator.py")), PythonOf(config));
         File.WriteAllText(Path.Combine(folder, Added("README.md")), ModelCard.Create(facts, own));
         return written;
 
@@ -169,10 +169,11 @@ public static partial class PyTorchExport
             ? $"{layer}.conv.{parameter}"
             : name;
 
-    private static string PythonOf(string task)
+    private static string PythonOf(TrainingConfig config)
     {
-        using var resource = typeof(PyTorchExport).Assembly.GetManifestResourceStream($"{task}.py")
-            ?? throw new InvalidOperationException($"task {task} has no Python module");
+        var name = config.Model.Architecture == NetworkArchitecture.ModulatedUNet ? "modulated_unet" : config.Task;
+        using var resource = typeof(PyTorchExport).Assembly.GetManifestResourceStream($"{name}.py")
+            ?? throw new InvalidOperationException($"{name} has no Python module");
         using var reader = new StreamReader(resource);
         return reader.ReadToEnd();
     }

@@ -19,7 +19,10 @@ internal static class ResultFile
 
     private static byte[] EncodePng(Pixels image)
     {
-        var (numbers, channels, width, height) = (image.ToNumbers(), image.Channels, image.Width, image.Height);
+        var numbers = image.ToNumbers();
+        var channels = image.Channels;
+        var width = image.Width;
+        var height = image.Height;
         var bytes = Pixels
             .Create(image.Size, image.Format, i => numbers[(i % channels * width * height) + (i / channels)])
             .Levels.AsSpan();

@@ -1,11 +1,7 @@
 using System.Numerics;
-using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
 using SkiaSharp;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Export;
 
@@ -114,7 +110,8 @@ public static class SampleGrid
         var visible = new float[3 * pixels];
         for (var pixel = 0; pixel < pixels; pixel++)
         {
-            var (mix, largest) = (Vector3.Zero, 0f);
+            var mix = Vector3.Zero;
+            var largest = 0f;
             for (var channel = 0; channel < channels; channel++)
             {
                 var weight = Level(image[(channel * pixels) + pixel]) / 255f;
@@ -123,11 +120,9 @@ public static class SampleGrid
             }
 
             mix *= 2 * largest / Math.Max(1, Math.Max(mix.X, Math.Max(mix.Y, mix.Z)));
-            (visible[pixel], visible[pixels + pixel], visible[(2 * pixels) + pixel]) = (
-                mix.X - 1,
-                mix.Y - 1,
-                mix.Z - 1
-            );
+            visible[pixel] = mix.X - 1;
+            visible[pixels + pixel] = mix.Y - 1;
+            visible[(2 * pixels) + pixel] = mix.Z - 1;
         }
 
         return visible;
@@ -202,11 +197,15 @@ public static class SampleGrid
     {
         Span<byte> picture = pixels.GetPixelSpan();
         picture.Fill(GutterLevel);
-        var (cell, scale, bytes, stride) = (CellOf(size), ScaleOf(size), pixels.BytesPerPixel, pixels.RowBytes);
+        var cell = CellOf(size);
+        var scale = ScaleOf(size);
+        var bytes = pixels.BytesPerPixel;
+        var stride = pixels.RowBytes;
         for (int image = 0; image < images.Length / channels / size.Pixels; image++)
         {
             var (row, column) = Math.DivRem(image, columns);
-            var (left, top) = (names.Width + Gutter + (column * cell.Width), Gutter + (row * cell.Height));
+            var left = names.Width + Gutter + (column * cell.Width);
+            var top = Gutter + (row * cell.Height);
             if (column == 0 && names.Width > 0)
             {
                 names.Write(row, picture, stride, bytes, top + (cell.Height / 2));
@@ -237,61 +236,4 @@ public static class SampleGrid
     /// <summary>Converts a value to a grey level: -1 to 0, 1 to 255, rounded to the nearest level.</summary>
     internal static byte Level(float value) =>
         (byte)Math.Clamp(Math.Floor((((double)value + 1) * 127.5) + 0.5), 0, 255);
-}
-
-/// <summary>
-/// The picture of a checkpoint's samples, with a row for each condition. If conditions are images, each row starts with the condition's image.
-/// </summary>
-internal static class SamplePicture
-{
-    /// <param name="samples">Images as returned by <see cref="FixedSamples.Generate"/>.</param>
-    /// <inheritdoc cref="SampleGrid.EncodePng" path="/param[@name='names']"/>
-    public static byte[] EncodePng(GanTask task, Dataset dataset, float[] samples, IEnumerable<string>? names)
-    {
-        var (conditions, colours) = (task.PictureConditions, SampleGrid.CountColours(dataset));
-        var size = FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize);
-        var length = dataset.Channels * size.Pixels;
-        var cells = new List<float>(conditions.Count * (1 + FixedSamples.PerCondition) * colours * size.Pixels);
-        for (var sample = 0; sample < samples.Length / length; sample++)
-        {
-            using var scope = NewDisposeScope();
-            var (row, column) = Math.DivRem(sample, FixedSamples.PerCondition);
-            if (column == 0 && task.ConditionImage(conditions[row]) is { } input)
-            {
-                var small = AreaResize.Apply(ComputeDevice.Read<float>(input), dataset.ImageSize, size);
-                cells.AddRange(SampleGrid.ToVisible(small, (int)input.shape[0], colours));
-            }
-
-            cells.AddRange(SampleGrid.ToVisible(samples.AsSpan(sample * length, length), dataset.Channels, colours));
-        }
-
-        var columns = cells.Count / conditions.Count / colours / size.Pixels;
-        return SampleGrid.EncodePng(CollectionsMarshal.AsSpan(cells), conditions.Count, columns, colours, size, names);
-    }
-}
-
-/// <summary>A thumbnail of a sample picture, for long lists: a third as wide, with a sixth of the bytes.</summary>
-public static class Thumbnail
-{
-    private const int Quality = 80,
-        Part = 3;
-
-    /// <summary>Creates the thumbnail.</summary>
-    /// <param name="png">A picture encoded by <see cref="SampleGrid"/>.</param>
-    /// <returns>The thumbnail as WebP.</returns>
-    /// <exception cref="InvalidDataException">The bytes aren't an image.</exception>
-    public static byte[] Create(byte[] png)
-    {
-        using var full = SKBitmap.Decode(png)
-            ?? throw new InvalidDataException("the sample picture isn't a valid image");
-        var size = new SKImageInfo(
-            Math.Max(1, full.Width / Part),
-            Math.Max(1, full.Height / Part),
-            SKColorType.Rgba8888,
-            SKAlphaType.Opaque
-        );
-        using var small = full.Resize(size, new SKSamplingOptions(SKFilterMode.Linear, SKMipmapMode.Linear));
-        using var webp = small.Encode(SKEncodedImageFormat.Webp, Quality);
-        return webp.ToArray();
-    }
 }

@@ -125,7 +125,8 @@ internal sealed class StepPicture
 
     private static void Copy(float[] image, ImageSize size, SKBitmap bitmap, int left, int top)
     {
-        var (stride, bytes) = (bitmap.RowBytes, bitmap.BytesPerPixel);
+        var stride = bitmap.RowBytes;
+        var bytes = bitmap.BytesPerPixel;
         var corner = bitmap.GetPixelSpan()[((top * stride) + (left * bytes))..];
         for (var i = 0; i < image.Length; i++)
         {

@@ -23,7 +23,8 @@ public sealed class TrainedModel : IDisposable
     )
     {
         TorchRuntime.EnterThread();
-        (Dataset, Step) = (dataset, snapshot.Step);
+        Dataset = dataset;
+        Step = snapshot.Step;
         Task = TaskCatalog.CreateBlank(config.WithoutTraining(), dataset, device);
         try
         {

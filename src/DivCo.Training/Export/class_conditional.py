@@ -20,6 +20,11 @@ def read_safetensors(path):
     }
 
 
+def fuse_resize(weight):
+    """Returns the transposed convolution that repeats each pixel 2 x 2 times, and then applies a 3 x 3 convolution."""
+    return 2 * nn.functional.avg_pool2d(weight, 2, 1, 1)
+
+
 class Layer(nn.Module):
     def __init__(self, shape, size, first, norm):
         super().__init__()
@@ -37,6 +42,10 @@ class Generator(nn.Module):
     def __init__(self, state, norm, classes, image_size):
         super().__init__()
         self.classes = classes
+        self.label_gain = 1
+        if state["layer2.conv.weight"].shape[2] == 3:  # model.architecture: projection
+            self.label_gain = 3
+            state = {name: fuse_resize(value) if value.shape[2:] == (3, 3) else value for name, value in state.items()}
         shapes = [state[f"layer{i}.conv.weight"].shape for i in range(1, 1 + sum(name.endswith("conv.weight") for name in state))]
         self.layers = len(shapes)
         for i, shape in enumerate(shapes, 1):
@@ -47,7 +56,7 @@ class Generator(nn.Module):
 
     def forward(self, latents, labels):
         vectors = labels if labels.dim() == 2 else nn.functional.one_hot(labels, self.classes)
-        x = torch.cat([latents, vectors.float()], 1)[:, :, None, None]
+        x = torch.cat([latents, self.label_gain * vectors.float()], 1)[:, :, None, None]
         for i in range(1, self.layers):
             x = torch.relu(getattr(self, f"layer{i}")(x))
         return torch.tanh(getattr(self, f"layer{self.layers}")(x))

@@ -72,16 +72,18 @@ internal static class FieldConditions
     );
 
     public static readonly FieldCondition ImageEncoder = new(
-        "with the contrastive term and built-in networks of tasks paired and unpaired",
-        trial => trial.Task is Tasks.Paired or Tasks.Unpaired && HasOurNetworks(trial) && HasContrastiveTerm(trial),
-        "belongs to the contrastive term and built-in networks of tasks paired and unpaired; remove it"
+        "with the contrastive term of bicycle_gan, pix2pix and task: unpaired",
+        trial =>
+            trial.Task is Tasks.Paired or Tasks.Unpaired
+            && HasOurNetworks(trial)
+            && !IsTrainedInTurns(trial)
+            && HasContrastiveTerm(trial),
+        "belongs to the contrastive term of bicycle_gan, pix2pix and task: unpaired; remove it"
     );
 
     public static readonly FieldCondition LatentEncoder = new(
         "if images are encoded into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle",
-        trial =>
-            (trial.Task == Tasks.Paired && trial.Model?.Architecture != "pix2pix" && HasOurNetworks(trial))
-            || IsCrossCycle(trial),
+        trial => IsBicycleGan(trial) || IsCrossCycle(trial),
         "belongs to tasks that encode images into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle; remove it"
     );
 
@@ -116,15 +118,15 @@ internal static class FieldConditions
     );
 
     public static readonly FieldCondition TrainedInTurns = new(
-        "with task: class_conditional, or with your own networks of task: paired",
+        "with task: class_conditional, or with modulated_unet or your own networks of task: paired",
         IsTrainedInTurns,
-        "belongs to task: class_conditional, or to your own networks of task: paired; remove it"
+        "belongs to task: class_conditional, or to modulated_unet or your own networks of task: paired; remove it"
     );
 
     public static readonly FieldCondition OwnEncoder = new(
-        "with the contrastive term of task: class_conditional, or of your own networks of task: paired",
+        "with the contrastive term of task: class_conditional, or of modulated_unet or your own networks of task: paired",
         trial => IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
-        "belongs to the contrastive term of task: class_conditional, or of your own networks of task: paired; remove it"
+        "belongs to the contrastive term of task: class_conditional, or of modulated_unet or your own networks of task: paired; remove it"
     );
 
     public static readonly FieldCondition OwnNetworks = new(
@@ -139,10 +141,10 @@ internal static class FieldConditions
         "belongs to the built-in discriminator of task: class_conditional, and yours has its own norms; remove it"
     );
 
-    public static readonly FieldCondition BuiltInPairNetworks = new(
-        "with the built-in networks of task: paired",
-        trial => trial.Task == Tasks.Paired && HasOurNetworks(trial),
-        "belongs to the built-in networks of task: paired; remove it"
+    public static readonly FieldCondition ChoiceOfNetworks = new(
+        "with the built-in networks of tasks class_conditional and paired",
+        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired && HasOurNetworks(trial),
+        "belongs to the built-in networks of tasks class_conditional and paired; remove it"
     );
 
     public static readonly FieldCondition Domains = new(
@@ -173,10 +175,14 @@ internal static class FieldConditions
     public static bool IsPix2Pix(TrialSpec trial) =>
         trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
 
+    public static bool IsBicycleGan(TrialSpec trial) =>
+        trial.Task == Tasks.Paired && !IsTrainedInTurns(trial) && !IsPix2Pix(trial);
+
     private static bool IsCrossCycle(TrialSpec trial) =>
         trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
-    private static bool IsTrainedInTurns(TrialSpec trial) =>
-        trial.Task == Tasks.ClassConditional || (trial.Task == Tasks.Paired && !HasOurNetworks(trial));
+    public static bool IsTrainedInTurns(TrialSpec trial) =>
+        trial.Task == Tasks.ClassConditional
+        || (trial.Task == Tasks.Paired && (!HasOurNetworks(trial) || trial.Model?.Architecture == "modulated_unet"));
 }

@@ -101,7 +101,8 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
 
     private FieldRule.Range CreateRange()
     {
-        var (min, max) = (double.MaxNumber(Min, Above), double.MinNumber(Max, Below));
+        var min = double.MaxNumber(Min, Above);
+        var max = double.MinNumber(Max, Below);
         return min <= max
             ? new(min, max, AboveMin: min == Above, BelowMax: max == Below)
             : throw new InvalidOperationException($"setting {path} needs Min or Above, and a larger Max or Below");

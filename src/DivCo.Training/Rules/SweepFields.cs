@@ -82,7 +82,12 @@ public static class SweepFields
                     (int)
                         Math.Min(
                             int.MaxValue,
-                            spec switch { { Method: SweepSpecRules.GridMethod } => GridSize.Compute(spec), { Parameters.Count: 0 } => 1, _ => 10 }
+                            spec switch
+                            {
+                                { Method: SweepSpecRules.GridMethod } => GridSize.Compute(spec),
+                                { Parameters.Count: 0 } => 1,
+                                _ => 10,
+                            }
                         ),
             },
             OtherNames = ["run_cap", "num_trials", "n_trials", "num_samples", "max_runs", "max_trial_count"],
@@ -212,7 +217,12 @@ public static class SweepFields
             )
             {
                 OfSweep = spec =>
-                    spec switch { { Method: SearchMethods.Population } => SearchMethods.Population, { EarlyTerminate: null } => null, _ => "asha" },
+                    spec switch
+                    {
+                        { Method: SearchMethods.Population } => SearchMethods.Population,
+                        { EarlyTerminate: null } => null,
+                        _ => "asha",
+                    },
             },
         },
         new("early_terminate.min_steps", new FieldRule.Range(1, 10_000_000), "Steps before a trial is first judged.")
@@ -330,5 +340,12 @@ public static class SweepFields
 
     /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves, or null for an own metric.</summary>
     internal static string? GoalOf(SweepSpec spec, Metric metric) =>
-        metric.Name switch { _ when metric.HasGoal => metric.Goal, var name when OwnMetricRules.NamesIn(spec).Contains(name) || StepFields.IsMeasured(spec, name) => null, MetricNames.Diversity or MetricNames.SampleVariance or MetricNames.SamplesPerS => SweepSpecRules.Maximize, var name when MetricNames.EvaluatedHigher.Contains(name) => SweepSpecRules.Maximize, _ => SweepSpecRules.Minimize };
+        metric.Name switch
+        {
+            _ when metric.HasGoal => metric.Goal,
+            var name when OwnMetricRules.NamesIn(spec).Contains(name) || StepFields.IsMeasured(spec, name) => null,
+            MetricNames.Diversity or MetricNames.SampleVariance or MetricNames.SamplesPerS => SweepSpecRules.Maximize,
+            var name when MetricNames.EvaluatedHigher.Contains(name) => SweepSpecRules.Maximize,
+            _ => SweepSpecRules.Minimize,
+        };
 }

@@ -80,6 +80,20 @@ internal static class TaskRules
             }
         }
 
+        var fitting = (trial.Task, trial.Model.Architecture) switch
+        {
+            (Tasks.ClassConditional, "bicycle_gan" or "pix2pix" or "modulated_unet") => "dcgan or projection",
+            (Tasks.Paired, "dcgan" or "projection") => "bicycle_gan, pix2pix or modulated_unet",
+            _ => null,
+        };
+        if (fitting is not null)
+        {
+            yield return (
+                "model.architecture",
+                $"{trial.Model.Architecture} does not belong to task: {trial.Task}; use {fitting}"
+            );
+        }
+
         var encoderError = (trial.Task, trial.Encoder) switch
         {
             (Tasks.Paired, "vae") when isPix2Pix =>

@@ -8,19 +8,6 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Steps;
 
 /// <summary>
-/// The result of an update's computation, ready to be applied to the weights. It has the same bits on every worker, for any number of workers. The
-/// caller's dispose scope owns its tensors. The next update overwrites the gradient.
-/// </summary>
-/// <param name="Gradient">The gradient of the whole loss. It has the layout of the trained tensors' buffers, one after the other.</param>
-/// <param name="NormStatistics">Batch norm statistics, averaged over calls and shards: one tensor for each of the update's running statistics.</param>
-/// <param name="Losses">The whole loss and its terms.</param>
-internal sealed record UpdateSum(Tensor Gradient, IReadOnlyList<Tensor> NormStatistics, UpdateLosses Losses)
-{
-    /// <summary>The argument of <see cref="Tasks.GanUpdate.Finish"/>. Null if the update changes nothing there.</summary>
-    public Tensor? Changes { get; init; }
-}
-
-/// <summary>
 /// Adds up the gradients of one rank's shards along the binary tree, in flat buffers that all updates reuse. One buffer is enough for two shards,
 /// and n shards need about log2 n buffers.
 /// </summary>
@@ -43,7 +30,8 @@ internal sealed class GradientSum(int capacity, ComputeDevice device) : IDisposa
     /// <param name="length">Number of elements that each shard contributes.</param>
     public void Begin(int length)
     {
-        (_tree, _length) = (new ReductionTree<Tensor>(AddInPlace), length);
+        _tree = new ReductionTree<Tensor>(AddInPlace);
+        _length = length;
         _free.Clear();
         _buffers.ForEach(_free.Push);
     }

@@ -2,11 +2,6 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Training.Steps;
 
-/// <summary>The points of a step at which the host has to act. Everything between them only launches kernels.</summary>
-/// <param name="Exchange">Called wherever the ranks must communicate.</param>
-/// <param name="Applied">Called with the losses of each update, after the kernels that apply the update were launched.</param>
-internal sealed record StepHooks(Action<Exchange> Exchange, Action<UpdateLosses> Applied);
-
 /// <summary>A step as CUDA graphs: one from each exchange to the next. A rank that is alone has one graph for the whole step.</summary>
 internal sealed class StepGraph : IDisposable
 {

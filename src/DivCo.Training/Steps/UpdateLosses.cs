@@ -28,7 +28,8 @@ internal sealed record UpdateLosses
     )
     {
         using var scope = NewDisposeScope();
-        (_whole, _contrastShare) = (whole, contrastShare);
+        _whole = whole;
+        _contrastShare = contrastShare;
         _terms = [.. global.Select(term => (term.Name, term.Weight, term.Loss ?? whole))];
         var values = stack([.. global.Select(term => term.Value.detach())]);
         if (HasContrast)

@@ -25,7 +25,8 @@ internal sealed class UpdateRunner : IDisposable
 
     public UpdateRunner(TrainingTask task, Communicator communicator, ActivationMemory memory)
     {
-        (_task, _grid) = (task, task.Grid);
+        _task = task;
+        _grid = task.Grid;
         var range = ShardRanges.For(_grid.Count, communicator.Size, communicator.Rank);
         _own = [.. Enumerable.Range(range.Start, range.Count)];
 

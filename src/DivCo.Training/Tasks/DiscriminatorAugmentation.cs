@@ -24,8 +24,12 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     /// <param name="samples">Number of samples, which are consecutive in the batch.</param>
     public Tensor[] Draw(bool real, int time, int first, int samples, ImageSize size)
     {
-        var (brightness, saturation, contrast) = (NewTensor(1), NewTensor(1), NewTensor(1));
-        var (rows, columns, masks) = (NewTensor(size.Height), NewTensor(size.Width), NewTensor(size));
+        var brightness = NewTensor(1);
+        var saturation = NewTensor(1);
+        var contrast = NewTensor(1);
+        var rows = NewTensor(size.Height);
+        var columns = NewTensor(size.Width);
+        var masks = NewTensor(size);
         rows.Values.Clear();
         columns.Values.Clear();
         Span<double> drawn = stackalloc double[Numbers];
@@ -87,7 +91,8 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     private static void Mask(Span<float> mask, ImageSize size, double x, double y)
     {
         mask.Fill(1);
-        var ((left, right), (top, bottom)) = (Cut(size.Width, x), Cut(size.Height, y));
+        var (left, right) = Cut(size.Width, x);
+        var (top, bottom) = Cut(size.Height, y);
         for (var row = top; row < bottom; row++)
         {
             mask[((row * size.Width) + left)..((row * size.Width) + right)].Clear();

@@ -108,30 +108,3 @@ internal abstract class DiversityTerm
     /// <param name="sums">The results of <see cref="Sums"/>, added over all shards.</param>
     public abstract Tensor Loss(Tensor sums);
 }
-
-/// <summary>The samples of a shard, as the task passes them to the terms of its loss.</summary>
-/// <param name="Neighbour">Any tensor of the shard. New tensors are created on its device.</param>
-/// <param name="Code">
-/// Returns one latent for each condition, and the images generated from these latents. The argument is 0 for the queries and 1 for the second
-/// latents. Row i belongs to condition i. Null if the shard holds no queries.
-/// </param>
-/// <param name="Latents">
-/// Returns the latents that a network estimates from images, and the true latents, from which the images were generated.
-/// </param>
-internal sealed record ShardSamples(
-    Tensor Neighbour,
-    Func<int, (Tensor Images, Tensor Latents)>? Code,
-    Func<(Tensor Found, Tensor Drawn)> Latents
-);
-
-/// <summary>One term of an update's loss. The loss is the sum of weight times value over all terms.</summary>
-/// <param name="Name">Name of the metric that reports the term's value, without its weight.</param>
-/// <param name="Value">A float64 scalar with an autograd graph.</param>
-internal sealed record LossTerm(string Name, double Weight, Tensor Value)
-{
-    /// <summary>
-    /// Name of the total loss that includes the term. Null for <see cref="GanUpdate.LossName"/>. An update that trains several networks at once can
-    /// have a total loss for each of them.
-    /// </summary>
-    public string? Loss { get; init; }
-}

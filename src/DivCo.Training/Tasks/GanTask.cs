@@ -74,8 +74,10 @@ internal abstract class GanTask : TrainingTask
     public Tensor DrawNoise(StreamPurpose purpose, int slice, int index, params long[] shape) =>
         DrawInput((purpose, slice, index), step =>
         {
-            var (noise, samples) = (new HostTensor<float>([Latents.Samples, .. shape]), Latents.Samples);
-            var (stream, length) = (new PhiloxStream(Config.Seed, purpose), noise.Values.Length / samples);
+            var noise = new HostTensor<float>([Latents.Samples, .. shape]);
+            var samples = Latents.Samples;
+            var stream = new PhiloxStream(Config.Seed, purpose);
+            var length = noise.Values.Length / samples;
             for (var i = 0; i < samples; i++)
             {
                 var values = noise.Values.Slice(i * length, length);
@@ -95,7 +97,13 @@ internal abstract class GanTask : TrainingTask
         return new(Config.Augment ? Inputs.GetOrCreate((real, shard, batch), Draw) : null);
 
         Tensor[] Draw(int step) =>
-            new DiscriminatorAugmentation(Config.Seed).Draw(real, Time(step, batch), Latents.FirstOf(shard), Latents.Samples, Dataset.ImageSize);
+            new DiscriminatorAugmentation(Config.Seed).Draw(
+                real,
+                Time(step, batch),
+                Latents.FirstOf(shard),
+                Latents.Samples,
+                Dataset.ImageSize
+            );
     }
 
     /// <summary>Returns a single input of this step, in the type of the task.</summary>
@@ -150,7 +158,8 @@ internal abstract class GanTask : TrainingTask
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var given = input ?? UploadCondition(condition).unsqueeze(0);
-        var (rows, perCall) = (latents.shape[0], Config.Model.CountRowsPerCall((int)latents.shape[0]));
+        var rows = latents.shape[0];
+        var perCall = Config.Model.CountRowsPerCall((int)latents.shape[0]);
         if (latents.shape[1] == 0)
         {
             return LatentRows.Repeat(Call(latents.narrow(0, 0, 1)), rows).MoveToOuterDisposeScope();

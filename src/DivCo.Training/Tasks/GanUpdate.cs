@@ -1,5 +1,4 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Config;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -87,46 +86,4 @@ internal abstract class GanUpdate
 
     /// <summary>True if the loss has the contrastive term, which is computed separately for each slice of the batch.</summary>
     public bool HasSliceTerm => Contrast is not null;
-}
-
-/// <summary>The update whose loss has the trial's diversity terms, with the contrastive term if the trial uses it.</summary>
-/// <param name="directions">Number of images for each latent: 2 if the task translates in both directions, and adds the terms of both.</param>
-internal abstract class ContrastiveUpdate(GanTask task, int directions = 1) : GanUpdate
-{
-    public sealed override ContrastiveLoss? Contrast => task.Terms.Contrast;
-
-    public sealed override double ContrastShare => task.Latents.ContrastShareAt(task.Inputs.Step);
-
-    protected GanTask Task => task;
-
-    protected TrainingConfig Config => task.Config;
-
-    /// <summary>F: number of features of an image.</summary>
-    protected abstract int FeatureLength { get; }
-
-    public sealed override int RowsLength(int shard) => directions * task.RowsOf(shard).ContrastCount * FeatureLength;
-
-    public sealed override LossTerm? SliceTerm(Tensor rows) =>
-        Contrast?.CreateTerm(rows, queries: Layers.Number(rows, Config.BatchSize));
-
-    /// <summary>Scales feature vectors to unit length, if the trial asks for that.</summary>
-    protected Tensor Normalize(Tensor features) => Config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
-}
-
-/// <summary>The output of one shard for one update. The loss is computed only from these values.</summary>
-/// <param name="Statistics">
-/// Sums and counts over the shard's samples, one float64 vector. The loss uses their sum over all shards. Null if the shard has none.
-/// </param>
-/// <param name="Rows">
-/// Feature vectors for the contrastive term, [rows, F]. The feature vectors of all shards of a slice are concatenated in the order of the shards.
-/// Null if the shard has none to compare.
-/// </param>
-/// <param name="NormStatistics">
-/// The means and variances that batch norm layers computed, with one entry for each call of a network. The networks are in the order of
-/// <see cref="GanUpdate.RunningStatistics"/>. Several calls of the same network follow one another.
-/// </param>
-internal sealed record ShardOutput(Tensor? Statistics, Tensor? Rows, IReadOnlyList<FlatTensors> NormStatistics)
-{
-    /// <summary>The shard's parts of the vector that <see cref="GanUpdate.Finish"/> gets, each a float32 vector with its position.</summary>
-    public IReadOnlyList<(int Offset, Tensor Values)> Changes { get; init; } = [];
 }

@@ -124,7 +124,8 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         {
             var filled = InputOf(_step).Fill();
             _ahead.Add(InputOf(_step + 1));
-            (copy.Step, copy.Tensors) = (_step, Send(filled, copy.Memories));
+            copy.Tensors = Send(filled, copy.Memories);
+            copy.Step = _step;
         }
 
         return copy;

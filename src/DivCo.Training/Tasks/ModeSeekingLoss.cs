@@ -14,6 +14,7 @@ namespace DivCo.Training.Tasks;
     "mode_seeking",
     Weight = "lambda_ms",
     WeightHelp = "Weight of the mode-seeking term, the distance between images divided by the distance between their latents.",
+    Paired = 0.01,
     Metric = "loss_ms",
     MetricHelp = "mode-seeking loss: lower if images of different latents differ more",
     ComparesCodes = true,
@@ -29,7 +30,8 @@ internal sealed class ModeSeekingLoss : DiversityTerm
 
     public override Tensor Sums(ShardSamples samples)
     {
-        var ((images, latents), (otherImages, otherLatents)) = (samples.Code!(0), samples.Code(1));
+        var (images, latents) = samples.Code!(0);
+        var (otherImages, otherLatents) = samples.Code(1);
         return cat([Distance.SumAndCount(images, otherImages), Distance.SumAndCount(latents, otherLatents)]);
     }
 

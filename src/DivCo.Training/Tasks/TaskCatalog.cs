@@ -1,6 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
@@ -31,12 +31,8 @@ internal static class TaskCatalog
         CheckImages(config.Model, dataset);
         return config.Task switch
         {
-            TaskNames.ClassConditional => new ClassConditionalTask(
-                config,
-                dataset.As<LabelledImages>(config.Task),
-                device
-            ),
-            TaskNames.Paired when config.Model.Generator is not null => new ClassConditionalTask(
+            TaskNames.ClassConditional => new AlternatingTask(config, dataset.As<LabelledImages>(config.Task), device),
+            TaskNames.Paired when config.IsAlternating => new AlternatingTask(
                 config,
                 dataset.As<ImagePairs>(config.Task),
                 device

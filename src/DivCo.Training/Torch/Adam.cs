@@ -21,11 +21,10 @@ internal sealed class Adam : IDisposable
 
     public Adam(OptimizerConfig config, FlatTensors parameters)
     {
-        (_config, _parameters) = (config, parameters);
-        (_first, _second) = (
-            new FlatTensors(parameters.Layout, parameters.Device),
-            new FlatTensors(parameters.Layout, parameters.Device)
-        );
+        _config = config;
+        _parameters = parameters;
+        _first = new FlatTensors(parameters.Layout, parameters.Device);
+        _second = new FlatTensors(parameters.Layout, parameters.Device);
     }
 
     /// <summary>Creates the argument <c>numbers</c> of <see cref="Step"/>, in host memory.</summary>
@@ -91,29 +90,5 @@ internal sealed class Adam : IDisposable
     {
         _first.Dispose();
         _second.Dispose();
-    }
-}
-
-/// <summary>Limits the norm of the whole gradient, after the gradients of all shards were added.</summary>
-internal static class GradientClipping
-{
-    private static readonly Scalar _epsilon = 1e-6.ToScalar();
-    private static readonly Scalar _one = 1.ToScalar();
-
-    /// <summary>
-    /// Returns the gradient times min(1, limit / (norm + 1e-6)), like PyTorch's <c>clip_grad_norm_</c>. The L2 norm is computed in float64.
-    /// </summary>
-    /// <param name="limit">The maximum norm. Null to return the gradient unchanged.</param>
-    public static Tensor Apply(Tensor gradient, double? limit)
-    {
-        if (limit is not { } largest)
-        {
-            return gradient;
-        }
-
-        using var numerator = largest.ToScalar();
-        var exact = gradient.to(float64);
-        var norm = (exact * exact).sum().sqrt();
-        return gradient * norm.add(_epsilon, _one).reciprocal().mul(numerator).clamp_max(_one).to(float32);
     }
 }

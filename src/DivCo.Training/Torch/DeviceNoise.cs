@@ -48,12 +48,10 @@ internal static class DeviceNoise
 
         // The four 32-bit words of Philox's counter, each in the lower half of an int64. Each value of the counter gives the random bits of two
         // numbers.
-        var (c0, c1, c2, c3) = (
-            device.Range((length + 1) / 2),
-            device.Range(indices).add(firstIndex, _one).view(-1, 1, 1),
-            device.Range(samples).add(firstSample, _one).view(-1, 1),
-            time
-        );
+        var c0 = device.Range((length + 1) / 2);
+        var c1 = device.Range(indices).add(firstIndex, _one).view(-1, 1, 1);
+        var c2 = device.Range(samples).add(firstSample, _one).view(-1, 1);
+        var c3 = time;
         (c0, c1, c2, c3) = Encrypt(c0, c1, c2, c3, seed);
 
         // The upper 52 of each 64 bits give a uniform number u. The normal number is the quantile at u: sqrt(2) * erfinv(2 u - 1).
@@ -137,7 +135,8 @@ internal static class DeviceNoise
         ulong seed
     )
     {
-        var (k0, k1) = ((uint)seed, (uint)(seed >> WordBits));
+        var k0 = (uint)seed;
+        var k1 = (uint)(seed >> WordBits);
         for (var round = 0; round < Philox.Rounds; round++)
         {
             // A tensor may take hundreds of MB, so free the inputs of each round. Don't free those of the first round: they are small, and one of
@@ -145,8 +144,12 @@ internal static class DeviceNoise
             var last = (c0, c1, c2, c3);
             using (var scope = NewDisposeScope())
             {
-                var (p0, p1) = (c0.mul(_m0), c2.mul(_m1));
-                (c0, c1, c2, c3) = (Mix(p1, c1, k0), p1, Mix(p0, c3, k1), p0);
+                var p0 = c0.mul(_m0);
+                var p1 = c2.mul(_m1);
+                c0 = Mix(p1, c1, k0);
+                c1 = p1;
+                c2 = Mix(p0, c3, k1);
+                c3 = p0;
                 scope.MoveToOuter(c0, c1, c2, c3);
             }
 

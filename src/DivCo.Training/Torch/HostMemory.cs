@@ -10,7 +10,8 @@ public static class HostMemory
         get
         {
             var info = GC.GetGCMemoryInfo();
-            var (available, threshold) = (info.TotalAvailableMemoryBytes, info.HighMemoryLoadThresholdBytes);
+            var available = info.TotalAvailableMemoryBytes;
+            var threshold = info.HighMemoryLoadThresholdBytes;
             return available >= threshold ? available : threshold / 9 * 10;
         }
     }

@@ -1,175 +1,10 @@
 using System.Collections.Concurrent;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
 namespace DivCo.Training.Torch;
-
-/// <summary>
-/// The normalisation layers of a network in one call. In training, batch norm writes the call's mean and unbiased variance to
-/// <paramref name="statistics"/> (momentum 1). It keeps no state itself, because running statistics change only when an update is applied.
-/// </summary>
-/// <param name="statistics">
-/// The tensors LAYER.running_mean and LAYER.running_var. Written in training, read in evaluation. Null if the norm has none.
-/// </param>
-internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool training)
-{
-    private const double Epsilon = 1e-5;
-
-    public NormLayers(Norm norm, CallBuffers statistics)
-        : this(norm, statistics.Result ?? statistics.Kept, training: statistics.Result is not null) { }
-
-    /// <summary>Returns the scale and bias of a normalisation layer. Empty if there is no normalisation.</summary>
-    public static IEnumerable<TensorSpec> Parameters(Norm norm, string layer, long channels) =>
-        norm == Norm.None ? [] : Convolution.ScaleAndBias(layer, channels);
-
-    /// <summary>Returns the running mean and variance of a batch norm layer. Empty for other norms.</summary>
-    public static IEnumerable<TensorSpec> Statistics(Norm norm, string layer, long channels) =>
-        norm != Norm.Batch
-            ? []
-            :
-            [
-                new($"{layer}.running_mean", [channels], InitialValue.Constant(0)),
-                new($"{layer}.running_var", [channels], InitialValue.Constant(1)),
-            ];
-
-    public Tensor Apply(string layer, IReadOnlyDictionary<string, Tensor> parameters, Tensor x) =>
-        norm switch
-        {
-            Norm.None => x,
-            Norm.Instance => Instance(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]),
-            Norm.Batch => Batch(layer, parameters, x),
-            _ => throw new ArgumentOutOfRangeException(nameof(x), norm, "not a norm"),
-        };
-
-    /// <summary>
-    /// Normalises each channel of each image, then applies a scale and a bias per channel. The result is the same as that of libtorch's
-    /// <c>instance_norm</c>, which needs six times as many operators to repeat the parameters.
-    /// </summary>
-    private static Tensor Instance(Tensor x, Tensor weight, Tensor bias)
-    {
-        var (rows, channels) = (x.shape[0], x.shape[1]);
-
-        // libtorch needs memory for running statistics, although they aren't used here.
-        using var mean = weight.new_empty(rows * channels);
-        using var variance = weight.new_empty(rows * channels);
-        return functional
-            .batch_norm(
-                x.reshape(1, rows * channels, x.shape[2], x.shape[3]),
-                mean,
-                variance,
-                Layers.Repeat(weight, rows),
-                Layers.Repeat(bias, rows),
-                training: true,
-                momentum: 0,
-                Epsilon
-            )
-            .view(x.shape);
-    }
-
-    private Tensor Batch(string layer, IReadOnlyDictionary<string, Tensor> parameters, Tensor x)
-    {
-        var (mean, variance) = (
-            statistics!.Constants[$"{layer}.running_mean"],
-            statistics.Constants[$"{layer}.running_var"]
-        );
-        if (!statistics.Layout.Tensors.Any(tensor => tensor.Update == StateUpdate.Sum))
-        {
-            return Batch(layer, parameters, x, mean, variance);
-        }
-
-        // Use copies: other layers write to the same buffer, and autograd would treat that as a change to the tensors saved for the backward pass.
-        var (ownMean, ownVariance) = (mean.clone(), variance.clone());
-        var normalised = Batch(layer, parameters, x, ownMean, ownVariance);
-        using var _ = no_grad();
-        mean.copy_(ownMean);
-        variance.copy_(ownVariance);
-        return normalised;
-    }
-
-    private Tensor Batch(
-        string layer,
-        IReadOnlyDictionary<string, Tensor> parameters,
-        Tensor x,
-        Tensor mean,
-        Tensor variance
-    ) =>
-        functional.batch_norm(
-            x,
-            mean,
-            variance,
-            parameters[$"{layer}.weight"],
-            parameters[$"{layer}.bias"],
-            training,
-            momentum: 1,
-            Epsilon
-        );
-}
-
-/// <summary>The parameters of convolutions and linear layers, with their initial values.</summary>
-internal static class Convolution
-{
-    private const double WeightDeviation = 0.02;
-
-    /// <summary>Returns weights initialised as in DCGAN (Radford et al., 2016), and biases with libtorch's default.</summary>
-    /// <param name="shape">[out, in, k, k].</param>
-    public static IEnumerable<TensorSpec> Parameters(string layer, params long[] shape) =>
-        Create(layer, shape, outputs: shape[0]);
-
-    /// <inheritdoc cref="Parameters" path="/summary"/>
-    /// <param name="shape">[in, out, k, k].</param>
-    public static IEnumerable<TensorSpec> Transposed(string layer, params long[] shape) =>
-        Create(layer, shape, outputs: shape[1]);
-
-    /// <summary>Returns weights initialised as in BicycleGAN (Zhu et al., NeurIPS 2017), xavier-normal with gain 0.02, and biases 0.</summary>
-    /// <param name="shape">
-    /// [out, in, k, k], [in, out, k, k] for a transposed convolution, or [out, in]. The order of in and out doesn't matter: the initial values depend
-    /// only on fan-in plus fan-out.
-    /// </param>
-    public static IEnumerable<TensorSpec> Xavier(string layer, long[] shape, long outputs) =>
-        [
-            new(
-                $"{layer}.weight",
-                shape,
-                InitialValue.Normal(
-                    WeightDeviation
-                        * Math.Sqrt(
-                            2.0 / ((shape[0] + shape[1]) * shape.Skip(2).Aggregate(1L, (area, side) => area * side))
-                        )
-                )
-            ),
-            new($"{layer}.bias", [outputs], InitialValue.Constant(0)),
-        ];
-
-    /// <summary>Returns the parameters of the two convolutions of a residual block.</summary>
-    public static IEnumerable<TensorSpec> Residual(string block, long channels) =>
-        from layer in (int[])[1, 2]
-        from tensor in Parameters($"{block}.layer{layer}", channels, channels, 3, 3)
-        select tensor;
-
-    /// <summary>Returns the scale and bias of a norm, one of each per channel.</summary>
-    public static IEnumerable<TensorSpec> ScaleAndBias(string layer, long channels) =>
-        [
-            new($"{layer}.weight", [channels], InitialValue.Constant(1)),
-            new($"{layer}.bias", [channels], InitialValue.Constant(0)),
-        ];
-
-    /// <summary>Returns the parameters of a linear layer, initialised with libtorch's default.</summary>
-    public static IEnumerable<TensorSpec> Linear(string layer, long inputs, long outputs)
-    {
-        var bound = InitialValue.Uniform(1 / Math.Sqrt(inputs));
-        return [new($"{layer}.weight", [outputs, inputs], bound), new($"{layer}.bias", [outputs], bound)];
-    }
-
-    // libtorch computes fan-in from the second size and the kernel, also for a transposed convolution.
-    private static IEnumerable<TensorSpec> Create(string layer, long[] shape, long outputs) =>
-        [
-            new($"{layer}.weight", shape, InitialValue.Normal(WeightDeviation)),
-            new($"{layer}.bias", [outputs], InitialValue.Uniform(1 / Math.Sqrt(shape[1] * shape[2] * shape[3]))),
-        ];
-}
 
 /// <summary>The layers of our networks, as functions of named parameters: LAYER.weight and LAYER.bias.</summary>
 internal static class Layers
@@ -221,7 +56,8 @@ internal static class Layers
     /// <summary>Appends latents [rows, latent dim] to feature maps. Each element of a latent becomes a map with this value in every pixel.</summary>
     public static Tensor AppendLatents(Tensor maps, Tensor latents)
     {
-        var (rows, dim) = (latents.shape[0], latents.shape[1]);
+        var rows = latents.shape[0];
+        var dim = latents.shape[1];
         return dim == 0
             ? maps
             : cat([maps, latents.view(rows, dim, 1, 1).expand(rows, dim, maps.shape[2], maps.shape[3])], 1);
@@ -307,6 +143,35 @@ internal static class Layers
             [2, 2],
             [1, 1],
             kernel == 3 ? [1, 1] : [size.Height % 2, size.Width % 2]
+        );
+
+    /// <summary>
+    /// Doubles the size by repeating pixels, and applies a 3 x 3 convolution. Unlike a free transposed convolution, this draws no grid pattern
+    /// (Odena et al., Distill 2016). It's computed as a transposed one with sums of the weights, so it costs no more (Karras et al., ICLR 2018).
+    /// </summary>
+    /// <param name="layer">Has weights [in, out, 3, 3], which count half, and may have a bias.</param>
+    /// <param name="size">Size of the result. An odd side is one pixel longer than twice the input's.</param>
+    public static Tensor ResizeAndConvolve(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        string layer,
+        Tensor x,
+        ImageSize size
+    ) =>
+        functional.conv_transpose2d(
+            x,
+            functional.avg_pool2d(
+                parameters[$"{layer}.weight"],
+                [2, 2],
+                [1, 1],
+                [1, 1],
+                false,
+                true,
+                divisor_override: 2
+            ),
+            parameters.GetValueOrDefault($"{layer}.bias"),
+            [2, 2],
+            [1, 1],
+            [size.Height % 2, size.Width % 2]
         );
 
     public static Tensor Linear(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>

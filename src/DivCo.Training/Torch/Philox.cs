@@ -24,11 +24,16 @@ internal static class Philox
 
     public static (uint X0, uint X1, uint X2, uint X3) Block(uint c0, uint c1, uint c2, uint c3, ulong key)
     {
-        var (k0, k1) = ((uint)key, (uint)(key >> 32));
+        var k0 = (uint)key;
+        var k1 = (uint)(key >> 32);
         for (var round = 0; round < Rounds; round++)
         {
-            var (p0, p1) = ((ulong)M0 * c0, (ulong)M1 * c2);
-            (c0, c1, c2, c3) = ((uint)(p1 >> 32) ^ c1 ^ k0, (uint)p1, (uint)(p0 >> 32) ^ c3 ^ k1, (uint)p0);
+            var p0 = (ulong)M0 * c0;
+            var p1 = (ulong)M1 * c2;
+            c0 = (uint)(p1 >> 32) ^ c1 ^ k0;
+            c1 = (uint)p1;
+            c2 = (uint)(p0 >> 32) ^ c3 ^ k1;
+            c3 = (uint)p0;
             k0 += W0;
             k1 += W1;
         }
@@ -91,83 +96,4 @@ internal static class Philox
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector256<float> ToUniforms(Vector256<uint> words) =>
         (Vector256.ConvertToSingle((words >>> DroppedBits).AsInt32()) + Vector256.Create(0.5f)) * UniformScale;
-}
-
-/// <summary>
-/// The purpose of a random number. Never change the value of a purpose, because trials would get other weights. Adding purposes is safe.
-/// </summary>
-internal enum StreamPurpose : byte
-{
-    InitialWeight = 1,
-    EpochOrder = 2,
-    Query = 3,
-    Positive = 4,
-    Negative = 5,
-    SecondCode = 6,
-    EvaluationLatent = 7,
-    SyntheticData = 8,
-    BalancedDraw = 9,
-    EvaluationDraw = 20,
-    FixedFilter = 21,
-    Augmentation = 10,
-    PosteriorNoise = 30,
-    ContentNoise = 40,
-    OtherDomain = 41,
-    RealVariation = 50,
-    GeneratedVariation = 51,
-    GeneratorDropout = 60,
-    RealDropout = 61,
-    FakeDropout = 62,
-    JudgementDropout = 63,
-    EvaluationNoise = 64,
-    OwnStep = 80,
-    OwnSample = 81,
-}
-
-/// <summary>
-/// The random numbers of one trial for one purpose, addressed by (step or epoch, sample, index, element). A number depends only on its address, never
-/// on the worker that draws it, the order of the draws, or how many other numbers were drawn.
-/// </summary>
-internal readonly struct PhiloxStream(ulong seed, StreamPurpose purpose)
-{
-    private const int IndexBits = 24;
-
-    /// <summary>Returns 64 random bits.</summary>
-    /// <param name="time">Step or epoch, depending on the purpose. 0 if the purpose has neither.</param>
-    /// <param name="sample">Position in the global batch, or another number that the purpose defines.</param>
-    /// <param name="index">Number of the random vector within the sample, such as 1 for the second negative. Less than 2^24.</param>
-    public ulong Bits(uint time, uint sample, uint index, uint element)
-    {
-        var block = Block(time, sample, index, element / 2);
-        return element % 2 == 0 ? block.First : block.Second;
-    }
-
-    /// <summary>
-    /// Draws uniform numbers in the open interval (0, 1) for the elements 0, 1, 2... Each is (k + 1/2) / 2^52 with 52 random bits k, exact in float64.
-    /// </summary>
-    /// <param name="start">Number of the first element to draw. Must be even.</param>
-    public void Uniforms(uint time, uint sample, uint index, Span<double> destination, int start = 0)
-    {
-        for (var element = 0; element < destination.Length; element += 2)
-        {
-            var (first, second) = Block(time, sample, index, (uint)(start + element) / 2);
-            destination[element] = ToUniform(first);
-            if (element + 1 < destination.Length)
-            {
-                destination[element + 1] = ToUniform(second);
-            }
-        }
-    }
-
-    /// <summary>Returns the second word of Philox's counter for index 0 of a purpose. For another index, add the index.</summary>
-    public static uint FirstIndex(StreamPurpose purpose) => (uint)purpose << IndexBits;
-
-    public static double ToUniform(ulong bits) => ((bits >> 12) + 0.5) * (1.0 / (1UL << 52));
-
-    private (ulong First, ulong Second) Block(uint time, uint sample, uint index, uint pair)
-    {
-        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(index, 1u << IndexBits);
-        var (x0, x1, x2, x3) = Philox.Block(pair, FirstIndex(purpose) | index, sample, time, seed);
-        return (((ulong)x1 << 32) | x0, ((ulong)x3 << 32) | x2);
-    }
 }

@@ -32,7 +32,11 @@ internal sealed unsafe class PrecisionScope : IDisposable
     private readonly DeviceType _device;
     private readonly bool _casts;
 
-    private PrecisionScope(DeviceType device, bool casts) => (_device, _casts) = (device, casts);
+    private PrecisionScope(DeviceType device, bool casts)
+    {
+        _device = device;
+        _casts = casts;
+    }
 
     /// <summary>
     /// Sets the precision for a forward or a backward pass. In a backward pass, each kernel uses the type that was chosen in the forward pass.

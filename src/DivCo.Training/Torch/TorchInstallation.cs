@@ -5,9 +5,6 @@ using System.Text.RegularExpressions;
 
 namespace DivCo.Training.Torch;
 
-/// <summary>Thrown if no libtorch works with this build. The message says what to do.</summary>
-public sealed class TorchUnusableException(string message) : Exception(message);
-
 /// <summary>
 /// The libtorch of this process. The search order is: the folder in DIVCO_LIBTORCH, the DivCo installation, <see cref="PrivateFolder"/>, the
 /// PyTorch of python3. TorchSharp uses whichever libtorch is loaded first, so this class loads the selected one before TorchSharp is used.

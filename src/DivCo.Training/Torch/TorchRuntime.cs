@@ -32,7 +32,8 @@ public static partial class TorchRuntime
     public static void RestartIfNeeded()
     {
         const string Preload = "LD_PRELOAD";
-        var (missing, preloaded) = (AllocatorSettings.FindMissing(), Environment.GetEnvironmentVariable(Preload) ?? "");
+        var missing = AllocatorSettings.FindMissing();
+        var preloaded = Environment.GetEnvironmentVariable(Preload) ?? "";
         try
         {
             if (

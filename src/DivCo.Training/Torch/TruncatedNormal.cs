@@ -1,6 +1,3 @@
-using System.Buffers;
-using MathNet.Numerics;
-
 namespace DivCo.Training.Torch;
 
 /// <summary>
@@ -38,36 +35,4 @@ internal readonly struct TruncatedNormal(float query, double radius)
         var rounded = (float)value;
         return (double)rounded - query < radius ? float.BitIncrement(rounded) : rounded;
     }
-}
-
-/// <summary>The uniform numbers for one vector, in an array rented from the array pool. Dispose this object to return the array.</summary>
-internal readonly ref struct UniformBuffer
-{
-    private readonly double[] _rented;
-
-    public UniformBuffer(PhiloxStream stream, int time, int sample, int index, int length)
-    {
-        _rented = ArrayPool<double>.Shared.Rent(length);
-        stream.Uniforms(checked((uint)time), checked((uint)sample), checked((uint)index), _rented.AsSpan(0, length));
-        Values = _rented.AsSpan(0, length);
-    }
-
-    public ReadOnlySpan<double> Values { get; }
-
-    public void Dispose() => ArrayPool<double>.Shared.Return(_rented);
-}
-
-/// <summary>
-/// The standard normal distribution in float64. In the lower tail, it's more precise than libtorch's <c>ndtr</c>: the relative error is only a few
-/// ulps. For the upper tail, use the symmetry: the probability of values above x is <c>Cdf(-x)</c>.
-/// </summary>
-internal static class NormalDistribution
-{
-    private const double Sqrt2 = 1.4142135623730950488;
-
-    public static double Cdf(double x) => 0.5 * SpecialFunctions.Erfc(-x / Sqrt2);
-
-    /// <summary>Returns the value below which the share <paramref name="p"/> of the distribution lies.</summary>
-    /// <param name="p">In (0, 1).</param>
-    public static double Quantile(double p) => -Sqrt2 * SpecialFunctions.ErfcInv(2 * p);
 }

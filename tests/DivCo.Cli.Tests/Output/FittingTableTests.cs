@@ -51,10 +51,12 @@ public sealed class FittingTableTests
         sweep.Status.Best = sweep.Status.Trials[50].Id;
         foreach (var (trial, i) in sweep.Status.Trials.Select((trial, i) => (trial, i)))
         {
-            (trial.Rank, trial.Sample) = (i == 50 ? 1 : 61 - i, $"/results/{i}.png");
+            trial.Rank = i == 50 ? 1 : 61 - i;
+            trial.Sample = $"/results/{i}.png";
         }
 
-        var (person, file) = (new StringWriter(), new StringWriter());
+        var person = new StringWriter();
+        var file = new StringWriter();
         new Terminal(person, TextWriter.Null, live: true).WriteSummary(sweep);
         new Terminal(file, TextWriter.Null, live: false).WriteSummary(sweep);
         Assert.InRange(person.ToString().Split('\n').Length, 10, 24);
@@ -76,14 +78,13 @@ public sealed class FittingTableTests
         sweep.Status.Best = sweep.Status.Trials[1].Id;
         foreach (var (i, trial) in sweep.Status.Trials.Index())
         {
-            (trial.State, trial.Sample, trial.Checkpoint) = (
-                State.Succeeded,
-                $"/results/{i}.png",
-                new Checkpoint { Path = $"/results/{i}/step-1" }
-            );
+            trial.State = State.Succeeded;
+            trial.Sample = $"/results/{i}.png";
+            trial.Checkpoint = new Checkpoint { Path = $"/results/{i}/step-1" };
         }
 
-        (sweep.Status.Trials[2].State, sweep.Status.Trials[2].Reason) = (State.Failed, "loss_adv became NaN");
+        sweep.Status.Trials[2].State = State.Failed;
+        sweep.Status.Trials[2].Reason = "loss_adv became NaN";
         var output = new StringWriter();
         new Terminal(output, TextWriter.Null, live).WriteSweep(sweep);
         Assert.All((string[])["/results/1.png", "/results/1/step-1", "loss_adv became NaN", $"get {sweep.Id}"], words =>
@@ -104,14 +105,16 @@ public sealed class FittingTableTests
     {
         var sweep = Sweep(trials: 1);
         var trial = sweep.Status.Trials[0];
-        (trial.State, trial.Reason) = (state, reason);
+        trial.State = state;
+        trial.Reason = reason;
         trial.Devices.Add("north/cpu0");
         trial.Collapse = new Collapse
         {
             Step = 120,
             Reason = $"{CollapseText.ModeCollapse}images of one class are nearly identical",
         };
-        var (live, summary) = (new StringWriter(), new StringWriter());
+        var live = new StringWriter();
+        var summary = new StringWriter();
         var console = AnsiConsole.Create(
             new AnsiConsoleSettings { Out = new AnsiConsoleOutput(live), Ansi = AnsiSupport.No }
         );
@@ -128,7 +131,8 @@ public sealed class FittingTableTests
     public void Queued_trials_do_not_count_as_started()
     {
         var sweep = Sweep(trials: 3);
-        (sweep.Status.Trials[2].State, sweep.Status.Trials[2].Step) = (State.Queued, 0);
+        sweep.Status.Trials[2].State = State.Queued;
+        sweep.Status.Trials[2].Step = 0;
         var live = new StringWriter();
         new Terminal(live, TextWriter.Null, live: false)
             .CreateConsole()
@@ -141,7 +145,8 @@ public sealed class FittingTableTests
     {
         var sweep = Sweep(trials: 1);
         var trial = sweep.Status.Trials[0];
-        (trial.State, trial.Reason) = (State.Failed, "loss_adv became NaN at step 5");
+        trial.State = State.Failed;
+        trial.Reason = "loss_adv became NaN at step 5";
         trial.Collapse = new Collapse { Step = 5, Reason = "loss_adv became NaN or infinite" };
         var summary = new StringWriter();
         new Terminal(summary, TextWriter.Null, live: false).WriteSummary(sweep);
@@ -155,8 +160,10 @@ public sealed class FittingTableTests
         sweep.Spec.Limits = new Limits { MaxTrials = 4 };
         sweep.Spec.Trial = new TrialSpec { BatchSize = 10 };
         sweep.Status.State = State.Running;
-        (sweep.Status.Trials[0].State, sweep.Status.Trials[1].State) = (State.Succeeded, State.Running);
-        (sweep.Status.Trials[1].Step, sweep.Status.Trials[1].Steps) = (50, 100);
+        sweep.Status.Trials[0].State = State.Succeeded;
+        sweep.Status.Trials[1].State = State.Running;
+        sweep.Status.Trials[1].Step = 50;
+        sweep.Status.Trials[1].Steps = 100;
         sweep.Status.Trials[1].Metrics["samples_per_s"] = 10; // one step per second: 50 s left, plus 100 s for each of the two other trials
         Assert.Equal(new SweepEstimate(4, 1.5 / 4, TimeSpan.FromSeconds(250)), SweepEstimate.Create(sweep));
     }
@@ -175,7 +182,9 @@ public sealed class FittingTableTests
             )
         )
         {
-            (trial.State, trial.Step, trial.Steps) = (state, step, 100);
+            trial.State = state;
+            trial.Step = step;
+            trial.Steps = 100;
         }
 
         // The paused trials made 20 steps on average. If the running trial and the two queued trials also stop there, 10 + 20 + 20 steps are left.

@@ -225,10 +225,8 @@ public sealed class VerifyTests : IAsyncLifetime
         var weights = _weights(servers[^1]);
         checkpoint.Path = _folder;
         File.WriteAllBytes(Path.Combine(_folder, "weights.safetensors"), weights);
-        (checkpoint.Step, checkpoint.WeightsSha256) = (
-            stopped.Status.Trials[0].Step,
-            Convert.ToHexStringLower(SHA256.HashData(weights))
-        );
+        checkpoint.Step = stopped.Status.Trials[0].Step;
+        checkpoint.WeightsSha256 = Convert.ToHexStringLower(SHA256.HashData(weights));
         return stopped;
     }
 

@@ -97,7 +97,8 @@ public sealed class PoolLivenessTests
     [Fact]
     public void A_lease_is_overdue_unless_it_is_renewed_and_a_pool_that_moved_gives_it_a_full_period()
     {
-        var (first, second) = (new Lease("t/0", 1, [Of("a")]), new Lease("t/1", 2, [Of("b")]));
+        var first = new Lease("t/0", 1, [Of("a")]);
+        var second = new Lease("t/1", 2, [Of("b")]);
         _liveness.Restore([first, second]);
         Assert.Equal(["a/cpu0", "b/cpu0"], _liveness.Devices.Select(device => device.Id));
         _time.Advance(TimeSpan.FromSeconds(10));

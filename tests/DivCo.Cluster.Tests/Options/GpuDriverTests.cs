@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Tests.Options;
@@ -88,7 +88,8 @@ public sealed class GpuDriverTests : IDisposable
 
     private string Compile(string source)
     {
-        var (file, library) = (Path.Combine(_folder, "driver.c"), Path.Combine(_folder, "libdriver.so"));
+        var file = Path.Combine(_folder, "driver.c");
+        var library = Path.Combine(_folder, "libdriver.so");
         File.WriteAllText(file, source);
         try
         {

@@ -63,10 +63,8 @@ public sealed class ServerConsoleTests
     [Fact]
     public void Failed_writes_to_the_records_are_limited_like_other_entries_of_Orleans()
     {
-        var (console, category) = (
-            new ServerConsole.OneLine(new FakeTimeProvider()),
-            typeof(CheckedGrainStorage).FullName!
-        );
+        var console = new ServerConsole.OneLine(new FakeTimeProvider());
+        var category = typeof(CheckedGrainStorage).FullName!;
         Assert.NotEqual("", Write(console, LogLevel.Error, category, "Error from storage provider"));
         Assert.Equal("", Write(console, LogLevel.Error, category, "Error from storage provider"));
     }

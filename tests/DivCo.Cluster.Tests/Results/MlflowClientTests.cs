@@ -19,7 +19,8 @@ public sealed class MlflowClientTests
         using var server = await PythonServer.StartMlflow(folder.Path);
         using var way = new Way();
         using var http = new HttpClient(way) { BaseAddress = server.Address };
-        var (sweep, folders) = (SweepFilesTests.Sweep(), new ResultsLayout(folder.Path).GetSweep("demo").GetTrial(0));
+        var sweep = SweepFilesTests.Sweep();
+        var folders = new ResultsLayout(folder.Path).GetSweep("demo").GetTrial(0);
         Directory.CreateDirectory(folders.Samples);
         File.WriteAllBytes(Path.Combine(folders.Samples, "step-000010.png"), [1, 2, 3]);
         File.WriteAllLines(
@@ -83,7 +84,8 @@ public sealed class MlflowClientTests
         using var folder = new TemporaryFolder();
         using var way = new Way();
         using var http = new HttpClient(way) { BaseAddress = new Uri("http://mlflow.invalid") };
-        var (mlflow, trial) = (new MlflowClient(http), SweepFilesTests.Sweep().Status.Trials[0]);
+        var mlflow = new MlflowClient(http);
+        var trial = SweepFilesTests.Sweep().Status.Trials[0];
         var folders = new TrialFolders(Path.Combine(folder.Path, "trials", "0"));
         var history = new TrialExport(SweepFilesTests.Sweep().Spec, folders, Path.Combine(folder.Path, "events"));
         Directory.CreateDirectory(folders.Root);

@@ -107,11 +107,11 @@ public sealed class OtherToolsTests : IDisposable
         for (var i = 0; i < Trials; i++)
         {
             var trial = first.Clone();
-            (trial.Id, trial.State, trial.Value) = ($"demo/{i}", i == 0 ? State.Stopped : State.Succeeded, Loss(i, 30));
-            (trial.Parameters["tau"], trial.Parameters["objective"]) = (
-                Value.ForNumber(0.1 + (0.05 * i)),
-                Value.ForString(i % 2 == 0 ? "none" : "divco")
-            );
+            trial.Id = $"demo/{i}";
+            trial.State = i == 0 ? State.Stopped : State.Succeeded;
+            trial.Value = Loss(i, 30);
+            trial.Parameters["tau"] = Value.ForNumber(0.1 + (0.05 * i));
+            trial.Parameters["objective"] = Value.ForString(i % 2 == 0 ? "none" : "divco");
             sweep.Status.Trials.Add(trial);
             var metrics = new MetricsFile(Path.Combine(_folder.Path, "demo", "trials", $"{i}", "metrics.jsonl"));
             for (var step = 10; step <= 30; step += 10)

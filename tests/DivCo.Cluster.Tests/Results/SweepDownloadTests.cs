@@ -94,7 +94,9 @@ public sealed class SweepDownloadTests : IDisposable
     [Fact]
     public async Task Whatever_is_damaged_missing_foreign_or_behind_a_link_is_named()
     {
-        var (damaged, partial, intact) = (Save(0, 1), Save(0, 2), Save(0, 3));
+        var damaged = Save(0, 1);
+        var partial = Save(0, 2);
+        var intact = Save(0, 3);
         File.AppendAllText(Path.Combine(damaged, "weights.safetensors"), " ");
         File.Delete(Path.Combine(partial, "optimizer.safetensors"));
         File.WriteAllText(Path.Combine(intact, "notes.txt"), "");

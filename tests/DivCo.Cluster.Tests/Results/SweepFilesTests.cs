@@ -108,14 +108,16 @@ public sealed class SweepFilesTests : IDisposable
     [Fact]
     public async Task After_a_trial_has_started_over_its_events_have_the_new_values()
     {
-        var (files, sweep) = (Files(), Sweep());
+        var files = Files();
+        var sweep = Sweep();
         await Report(10, "loss_g", 2);
         files.Update(() => sweep, hasEnded: true);
         await files.Flush();
 
         File.Delete(Path.Combine(_folder.Path, "demo", "trials", "0", "metrics.jsonl"));
         await Report(10, "loss_g", 3, epoch: 2);
-        (sweep.Status.Revision, sweep.Status.Trials[0].Revision) = (8, 8);
+        sweep.Status.Revision = 8;
+        sweep.Status.Trials[0].Revision = 8;
         files.Update(() => sweep, hasEnded: true);
         await files.Flush();
         var path = Directory.GetFiles(Path.Combine(_folder.Path, "demo", "tensorboard", "0")).Single();
@@ -135,13 +137,15 @@ public sealed class SweepFilesTests : IDisposable
     [InlineData(false)]
     public async Task The_history_includes_reports_after_a_stop_and_a_resume(bool isSeenRunning)
     {
-        var (files, sweep) = (Files(), Sweep());
+        var files = Files();
+        var sweep = Sweep();
         await Report(10, "loss_g", 1.5);
         files.Update(() => sweep, hasEnded: true);
         await files.Flush();
 
         await Report(20, "loss_g", 1.25);
-        (sweep.Status.Revision, sweep.Status.Trials[0].Revision) = (9, 9);
+        sweep.Status.Revision = 9;
+        sweep.Status.Trials[0].Revision = 9;
         if (isSeenRunning)
         {
             files.Update(() => sweep, hasEnded: false);

@@ -12,7 +12,8 @@ public sealed class ConnectionCloserTests
     [InlineData(2)]
     public async Task Open_connections_are_closed_and_logged_if_there_are_any(int count)
     {
-        var (time, log) = (new FakeTimeProvider(), new LogLines<ConnectionCloser>());
+        var time = new FakeTimeProvider();
+        var log = new LogLines<ConnectionCloser>();
         using var closer = new ConnectionCloser(time, log);
         var serve = closer.Track(async connection =>
         {

@@ -20,7 +20,8 @@ public sealed class MalformedRequestsTests
         int logged
     )
     {
-        var (cancel, log) = (TestContext.Current.CancellationToken, new LogLines<MalformedRequests>());
+        var cancel = TestContext.Current.CancellationToken;
+        var log = new LogLines<MalformedRequests>();
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.ConfigureKestrel(kestrel =>

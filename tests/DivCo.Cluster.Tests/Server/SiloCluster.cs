@@ -57,7 +57,11 @@ internal sealed class SiloCluster(StorageLocation? storage = null, string? certi
         builder.Logging.ClearProviders();
         builder.UseOrleansClient(client =>
         {
-            client.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("divco", "divco"));
+            client.Configure<ClusterOptions>(cluster =>
+            {
+                cluster.ClusterId = "divco";
+                cluster.ServiceId = "divco";
+            });
             client.Configure<ClientMessagingOptions>(messaging => messaging.ResponseTimeout = TimeSpan.FromSeconds(10));
             client.Configure<GatewayOptions>(gateways => gateways.GatewayListRefreshPeriod = TimeSpan.FromSeconds(1));
             Storage.AddTo(client);

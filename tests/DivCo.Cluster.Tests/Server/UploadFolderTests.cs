@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Tests.Server;
@@ -23,7 +23,9 @@ public sealed class UploadFolderTests : IDisposable
     [InlineData("decisions.jsonl")]
     public async Task Old_files_go_unless_a_sweep_uses_them_or_they_are_arriving(string mention)
     {
-        var (pack, network, arriving) = (Add(".pack"), Add(".pt2"), Add(".pack.9.part"));
+        var pack = Add(".pack");
+        var network = Add(".pt2");
+        var arriving = Add(".pack.9.part");
         string[] kept = [pack, network, arriving, AddList(pack), Add(".notes"), Add(".pack", days: 0)];
         _ = (AddList(Add(".pack")), Add(".pt2"), Add(".pack.9.part"), Add(".pack.lock"));
         Write(
@@ -52,7 +54,8 @@ public sealed class UploadFolderTests : IDisposable
     [Fact]
     public async Task A_submission_during_the_cleanup_keeps_its_list_and_packs()
     {
-        var (pack, unused) = (Add(".pack"), Add(".pack"));
+        var pack = Add(".pack");
+        var unused = Add(".pack");
         var list = AddList(pack);
         var pipe = Path.Combine(Directory.CreateDirectory(Path.Combine(_results.Path, "sweep")).FullName, "spec.yaml");
         using (var mkfifo = System.Diagnostics.Process.Start("mkfifo", [pipe]))

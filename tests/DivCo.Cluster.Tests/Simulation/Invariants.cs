@@ -161,7 +161,8 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
 
         if (sweep.Revision > _seen || (sweep.Revision < _seen && mistake != Mistake.CountsRevisionsByTheClock))
         {
-            (_seen, _shown) = (sweep.Revision, sweep.Shown);
+            _seen = sweep.Revision;
+            _shown = sweep.Shown;
         }
 
         _unseenSince = sweep.Shown == _shown ? null : _unseenSince ?? cluster.Now;

@@ -52,11 +52,15 @@ internal sealed class SimulatedCluster
     /// <param name="disturbsDevices">True to add <see cref="SimulatedDevices"/>. Nodes then die by themselves only in every third schedule.</param>
     public SimulatedCluster(int seed, Mistake mistake, Action<string>? log = null, bool disturbsDevices = false)
     {
-        (_chance, _mistake, Pool, _log) = (new Random(seed), mistake, new SimulatedPool(this), log);
+        _chance = new Random(seed);
+        _mistake = mistake;
+        Pool = new SimulatedPool(this);
+        _log = log;
         Folders = new SimulatedFolders(this, seed, mistake);
         var nodes = _chance.Next(1, 4);
         _workers = [.. Enumerable.Range(0, nodes * 2).Select(i => new SimulatedWorker(i / 2, i % 2))];
-        (_up, _cut) = ([.. Enumerable.Repeat(true, nodes)], new bool[nodes]);
+        _up = [.. Enumerable.Repeat(true, nodes)];
+        _cut = new bool[nodes];
         _clocks = [.. Enumerable.Range(0, nodes).Select(_ => TimeSpan.FromMinutes(_chance.Next(-2, 3)))];
         _losesRecords = _chance.Next(4) == 0 ? _chance.Next(10, Faults) : -1;
         _backsUp = _losesRecords < 0 && _chance.Next(3) == 0 ? _chance.Next(2, Faults - 5) : -1;
@@ -66,11 +70,9 @@ internal sealed class SimulatedCluster
         _killsNodes = !disturbsDevices || seed % 3 == 0;
         FaultyDevices = disturbsDevices ? new SimulatedDevices(this, _workers, seed, mistake) : null;
         _stops = _chance.Next(4) == 0 ? _chance.Next(5, Faults + 20) : -1;
-        (var dataHangs, _isWatched, _shouldContinue) = (
-            _chance.Next(8) == 0,
-            _chance.Next(2) == 0,
-            _chance.Next(2) == 0
-        );
+        var dataHangs = _chance.Next(8) == 0;
+        _isWatched = _chance.Next(2) == 0;
+        _shouldContinue = _chance.Next(2) == 0;
         _resources = new Resources
         {
             Workers = 1,
@@ -278,8 +280,11 @@ internal sealed class SimulatedCluster
     /// <summary>Returns the action that takes the records back to this moment: all of them, or only that of the sweep.</summary>
     private Action BackUp()
     {
-        var (isWhole, restartsAll) = (_chance.Next(4) > 0, _chance.Next(2) == 0);
-        var (records, pool, reminds) = (Records.BackUp(key => isWhole || key == Sweep), Pool.BackUp(), _reminds);
+        var isWhole = _chance.Next(4) > 0;
+        var restartsAll = _chance.Next(2) == 0;
+        var records = Records.BackUp(key => isWhole || key == Sweep);
+        var pool = Pool.BackUp();
+        var reminds = _reminds;
         Log(() => "the records are backed up");
         return () =>
         {
@@ -290,7 +295,8 @@ internal sealed class SimulatedCluster
             }
 
             _trials.Clear();
-            (_sweep, _reminds) = (null, reminds);
+            _sweep = null;
+            _reminds = reminds;
             Invariants.Forget();
             records();
             if (isWhole)

@@ -181,7 +181,8 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
         var decision = DeviceLeases.Decide(_state, cluster.Devices, _queue, trial, request.Min, request.Max);
         if (decision.Lease is { } lease)
         {
-            (_state, _renewed[trial]) = (DeviceLeases.Grant(_state, lease), cluster.Now);
+            _state = DeviceLeases.Grant(_state, lease);
+            _renewed[trial] = cluster.Now;
             _queue.RemoveAll(waiter => waiter.TrialId == trial);
         }
 
@@ -193,7 +194,8 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
         var extension = LeaseGrowth.Decide(_state, cluster.Devices, _queue, trial, token, max, exclusive, needs);
         if (extension.Lease is { } lease)
         {
-            (_state, _renewed[trial]) = (DeviceLeases.Grant(_state, lease), cluster.Now);
+            _state = DeviceLeases.Grant(_state, lease);
+            _renewed[trial] = cluster.Now;
         }
 
         return extension;

@@ -28,7 +28,9 @@ internal sealed class SimulatedSweep
 
     public SimulatedSweep(SimulatedCluster cluster, int node, Mistake mistake, DateTimeOffset clock)
     {
-        (_cluster, Node, _mistake) = (cluster, node, mistake);
+        _cluster = cluster;
+        Node = node;
+        _mistake = mistake;
         _record = new SimulatedRecord(cluster, mistake);
         _clock = clock.ToUnixTimeMilliseconds();
         _live.BumpRevision(_record.Version, []);

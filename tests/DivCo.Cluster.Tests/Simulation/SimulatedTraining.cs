@@ -32,7 +32,8 @@ internal sealed class SimulatedTraining(
                 continue;
             }
 
-            var (assignment, epoch) = (worker.Participant.Assignment, worker.Participant.Promised);
+            var assignment = worker.Participant.Assignment;
+            var epoch = worker.Participant.Promised;
             if (worker.Participant.Phase == QuorumMemberPhase.Halting)
             {
                 worker.Leave(QuorumExit.Halted, "halted");
@@ -128,7 +129,8 @@ internal sealed class SimulatedTraining(
             return;
         }
 
-        var (rank0, index) = (self, self.Trial!.Value.Index);
+        var rank0 = self;
+        var index = self.Trial!.Value.Index;
         for (var update = chance.Next(3); update >= 0 && rank0.Holds!.Updates < Steps && !rank0.StopRequested; update--)
         {
             // If a worker is killed while an update is committed, some workers have the update and others don't.

@@ -118,7 +118,8 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                 return;
             }
 
-            var (state, view) = (State, Observe(found, ref extension, ref seen));
+            var state = State;
+            var view = Observe(found, ref extension, ref seen);
             _last = TrialLifecycle.Next(state, view with { Announced = cluster.Devices }, QuorumTimeouts.Default);
             if (!Write(_last.State))
             {
@@ -161,7 +162,8 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
     private TrialView Observe(FoundCheckpoints? found, ref LeaseExtension? extension, ref Lease? seen)
     {
-        var (order, size) = (State.Order!, State.Order!.Size);
+        var order = State.Order!;
+        var size = State.Order!.Size;
         if (State.Phase.HasEnded() || (State.Phase == TrialPhase.Queued && order.Stop))
         {
             return new TrialView(State.Lease, "", null, cluster.Now);
@@ -324,7 +326,9 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                     cluster.Invariants.CheckStartOver(index);
                 }
 
-                (_version, State, _unwritten) = (_version + 1, next, null);
+                _version = _version + 1;
+                State = next;
+                _unwritten = null;
                 return true;
             case Outcome.Overtaken:
                 IsOvertaken = true;

@@ -50,7 +50,9 @@ internal sealed class SimulatedWorker(int node, int index)
         IsLeaving = false;
         _life++;
         Device = NewDevice(node, index, _life, Device.HardwareClass);
-        (Trial, Holds, Alone) = (null, null, 0);
+        Trial = null;
+        Holds = null;
+        Alone = 0;
         _promises.Clear();
         Participant = new QuorumParticipant(Device.Id, Device.Incarnation);
     }
@@ -73,7 +75,8 @@ internal sealed class SimulatedWorker(int node, int index)
 
         if (Trial is null)
         {
-            (Trial, Holds) = ((trial, ticket), null);
+            Trial = (trial, ticket);
+            Holds = null;
             Participant = new QuorumParticipant(Device.Id, Device.Incarnation)
             {
                 Promised = _promises.GetValueOrDefault(trial),
@@ -100,14 +103,18 @@ internal sealed class SimulatedWorker(int node, int index)
     {
         if (Trial?.Index == trial)
         {
-            (Trial, Holds) = (null, null);
+            Trial = null;
+            Holds = null;
             Participant = new QuorumParticipant(Device.Id, Device.Incarnation);
         }
     }
 
     /// <summary>Replaces the weights, either with weights from another worker or with the result of an update.</summary>
-    public void Hold(uint epoch, long updates, ulong weights) =>
-        (Holds, Weights) = (new QuorumCommit(epoch, updates, $"{weights}"), weights);
+    public void Hold(uint epoch, long updates, ulong weights)
+    {
+        Holds = new QuorumCommit(epoch, updates, $"{weights}");
+        Weights = weights;
+    }
 
     public void Leave(QuorumExit how, string reason, string? lostPeer = null) =>
         Participant = Participant.AfterExit(how, Holds, reason, lostPeer);

@@ -119,7 +119,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
     {
         if (Environment.GetEnvironmentVariable(Seed) is { Length: > 0 } seed)
         {
-            (first, count) = (int.Parse(seed, CultureInfo.InvariantCulture), 1);
+            first = int.Parse(seed, CultureInfo.InvariantCulture);
+            count = 1;
         }
 
         for (var i = first; i < first + count; i++)

@@ -16,7 +16,8 @@ public sealed class FileSystemTests : IDisposable
     [Fact]
     public void Records_need_no_hard_links() => RefusedCalls.Run(RefusedCalls.Link, NotPermitted, () =>
         {
-            var (store, key) = (new FolderStore(_folder.Path), new RecordKey("a", "b"));
+            var store = new FolderStore(_folder.Path);
+            var key = new RecordKey("a", "b");
             Assert.True(store.TryWrite(key, 0, [1]));
             Assert.True(store.TryWrite(key, 1, [2]));
             Assert.False(store.TryWrite(key, 1, [3]));
@@ -36,7 +37,8 @@ public sealed class FileSystemTests : IDisposable
     public void Without_file_locks_the_message_names_each_folder_and_the_option() =>
         RefusedCalls.Run(RefusedCalls.Flock, NotImplemented, () =>
         {
-            var (results, data) = (Path.Combine(_folder.Path, "results"), Path.Combine(_folder.Path, "data"));
+            var results = Path.Combine(_folder.Path, "results");
+            var data = Path.Combine(_folder.Path, "data");
             var refusal = Assert.Throws<FolderStoreException>(() => RecordsFolder.Choose(results, data));
             Assert.Equal(4, refusal.Message.Split("file locks don't work").Length);
             Assert.Contains($"{data}/records: ", refusal.Message, StringComparison.Ordinal);

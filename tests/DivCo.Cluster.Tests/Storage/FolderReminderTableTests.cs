@@ -51,7 +51,8 @@ public sealed class FolderReminderTableTests : IDisposable
         }
 
         var hashes = Grains.Select(grain => grain.GetUniformHashCode()).Order().ToList();
-        var (low, high) = (hashes[5], hashes[12]);
+        var low = hashes[5];
+        var high = hashes[12];
         Assert.Equal(7, (await _table.ReadRows(low, high)).Reminders.Count);
         Assert.Equal(13, (await _table.ReadRows(high, low)).Reminders.Count);
         Assert.Equal(20, (await _table.ReadRows(low, low)).Reminders.Count);

@@ -16,7 +16,8 @@ public sealed class ConfirmationTests
     public void Settings_of_which_a_repeat_collapsed_do_not_win()
     {
         var state = PaperSweep.RunOn(4, Spec(), Lambda);
-        var (first, second) = (Repeats(state)[0], Repeats(state)[1]);
+        var first = Repeats(state)[0];
+        var second = Repeats(state)[1];
         Assert.Contains(TrialRanking.FindBest(state)!, first);
 
         // One repeat of the best settings collapses. The other repeats of these settings are still better than all repeats of the second-best

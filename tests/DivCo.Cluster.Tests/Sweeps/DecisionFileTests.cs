@@ -278,7 +278,8 @@ public sealed class DecisionFileTests : IDisposable
         };
         if (!diverges)
         {
-            (metrics["diversity"], metrics["sample_variance"]) = (0.25, 0.1);
+            metrics["diversity"] = 0.25;
+            metrics["sample_variance"] = 0.1;
         }
 
         if (!trial.Stop)

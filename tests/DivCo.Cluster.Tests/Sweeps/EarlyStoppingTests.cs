@@ -42,7 +42,8 @@ public sealed class EarlyStoppingTests
     public void A_population_is_replaced_on_any_number_of_devices(int devices, int checkpoints)
     {
         var spec = Specs.Random(maxTrials: 8, maxConcurrent: 5);
-        (spec.Method, spec.EarlyTerminate) = ("pbt", null);
+        spec.Method = "pbt";
+        spec.EarlyTerminate = null;
         spec = SweepDefaults.Apply(spec);
         spec.EarlyTerminate.MinSteps = 20;
         Assert.Empty(SweepSpecRules.Check(spec));
@@ -61,7 +62,8 @@ public sealed class EarlyStoppingTests
     public void A_member_that_failed_is_replaced_and_nobody_waits_for_it()
     {
         var spec = Specs.Random(maxTrials: 7, maxConcurrent: 5);
-        (spec.Method, spec.EarlyTerminate) = ("pbt", null);
+        spec.Method = "pbt";
+        spec.EarlyTerminate = null;
         spec = SweepDefaults.Apply(spec);
         spec.EarlyTerminate.MinSteps = 40;
         var state = PaperSweep.RunOn(2, spec, Lambda, fails: trial => trial is { Index: 1, Step: 0 });

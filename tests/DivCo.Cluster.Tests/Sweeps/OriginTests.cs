@@ -153,9 +153,11 @@ public sealed class OriginTests
     )
     {
         var spec = Specs.Random(maxTrials: 20, maxConcurrent: 5);
-        (spec.Method, spec.Trial.Steps) = (method, steps);
+        spec.Method = method;
+        spec.Trial.Steps = steps;
         spec.EarlyTerminate = minSteps is { } first ? new EarlyTerminate { MinSteps = first } : null;
-        (spec.Trial.StartFrom, spec.Trial.Origin) = ("other/0", StartFields.FormatOrigin(40, new string('a', 64)));
+        spec.Trial.StartFrom = "other/0";
+        spec.Trial.Origin = StartFields.FormatOrigin(40, new string('a', 64));
         spec = SweepDefaults.Apply(spec);
 
         Assert.Equal(refused, SweepSpecRules.Check(spec).SingleOrDefault()?.Field);
@@ -173,7 +175,8 @@ public sealed class OriginTests
     public void The_worst_of_a_population_go_on_from_the_best_with_other_settings()
     {
         var spec = Specs.Random(maxTrials: 40, maxConcurrent: 10);
-        (spec.Method, spec.EarlyTerminate) = ("pbt", null);
+        spec.Method = "pbt";
+        spec.EarlyTerminate = null;
         spec = SweepDefaults.Apply(spec);
         spec.EarlyTerminate.MinSteps = 20;
         Assert.Empty(SweepSpecRules.Check(spec));

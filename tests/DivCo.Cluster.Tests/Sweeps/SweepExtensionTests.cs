@@ -14,7 +14,8 @@ public sealed class SweepExtensionTests
         var state = Ended();
         var hashes = state.Trials.Select(trial => TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial))).ToList();
         var wider = state.Spec!.Clone();
-        (wider.Method, wider.Parameters["lambda_contra"].Max) = ("auto", 100);
+        wider.Method = "auto";
+        wider.Parameters["lambda_contra"].Max = 100;
         var (extended, refusal) = SweepExtension.Extend(state, wider, moreTrials: 2);
         Assert.Null(refusal);
         var next = SweepPlan.Next(extended!);
@@ -32,7 +33,9 @@ public sealed class SweepExtensionTests
     {
         var state = Ended();
         var other = state.Spec!.Clone();
-        (other.Trial.Steps, other.Metric.Name, other.Limits.MaxTrials) = (200, "loss_d", 3);
+        other.Trial.Steps = 200;
+        other.Metric.Name = "loss_d";
+        other.Limits.MaxTrials = 3;
         var (_, refusal) = SweepExtension.Extend(state, other, moreTrials: 0);
         Assert.Mentions(refusal, "trial.steps:", "200", "100");
         Assert.Mentions(refusal, "metric:", "differs");

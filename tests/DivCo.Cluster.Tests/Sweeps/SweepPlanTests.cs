@@ -138,8 +138,11 @@ public sealed class SweepPlanTests
             Begun(),
             new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Stopped, 1, Specs.Checkpoint(30, 3)) }
         );
-        var (best, other, newer) = (Specs.Checkpoint(10, 1), Specs.Checkpoint(20, 2), Specs.Checkpoint(40, 4));
-        var (borrowed, beyond) = (Specs.Checkpoint(5, 0, epoch: 0), Specs.Checkpoint(110, 0));
+        var best = Specs.Checkpoint(10, 1);
+        var other = Specs.Checkpoint(20, 2);
+        var newer = Specs.Checkpoint(40, 4);
+        var borrowed = Specs.Checkpoint(5, 0, epoch: 0);
+        var beyond = Specs.Checkpoint(110, 0);
         state = SweepPlan.AddUnlisted(state, 0, [borrowed, best, other, newer, beyond]);
         Assert.Equal([10, 30, 40], state.Trials[0].Checkpoints.Select(entry => entry.Step));
         Assert.Equal([other.Name, borrowed.Name], state.CheckpointsToDelete.Select(dropped => dropped.Name));
@@ -220,7 +223,8 @@ public sealed class SweepPlanTests
             Eta = 3,
         };
         var begun = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
-        var (trained, taken) = (Fold(false), Fold(true));
+        var trained = Fold(false);
+        var taken = Fold(true);
         Assert.Equal([(10, 10), (20, 20), (30, 30)], taken.Values.Select(value => (value.Step, value.Values[0])));
         Assert.Equal(trained.Collapse.Window, taken.Collapse.Window);
         Assert.Equal([30], taken.Checkpoints.Select(entry => entry.Step));

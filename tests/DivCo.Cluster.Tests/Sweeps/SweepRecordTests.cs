@@ -34,7 +34,8 @@ public sealed class SweepRecordTests : IDisposable
     [Fact]
     public async Task If_two_activations_lead_a_sweep_only_one_can_write()
     {
-        var (first, second) = (await Open(new FolderJournal(_store)), await Open(new FolderJournal(_store)));
+        var first = await Open(new FolderJournal(_store));
+        var second = await Open(new FolderJournal(_store));
         await first.Write(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
         await Assert.ThrowsAsync<InconsistentStateException>(() =>
             second.Write(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch.AddDays(1)))
@@ -48,7 +49,8 @@ public sealed class SweepRecordTests : IDisposable
     [Fact]
     public async Task A_write_contains_only_what_changed_however_large_the_sweep_is()
     {
-        var (journal, spec) = (new FolderJournal(_store), Specs.Random(maxTrials: 600, maxConcurrent: 600));
+        var journal = new FolderJournal(_store);
+        var spec = Specs.Random(maxTrials: 600, maxConcurrent: 600);
         var record = await Open(journal);
         var begun = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
         await record.Write(

@@ -26,7 +26,8 @@ public sealed class SweepReplayTests : IDisposable
                 MinSteps = 20,
                 Eta = 3,
             };
-        var (journal, results) = (Records.Journal(_folder.Path), Path.Combine(_folder.Path, "results"));
+        var journal = Records.Journal(_folder.Path);
+        var results = Path.Combine(_folder.Path, "results");
         var file = Path.Combine(results, "decisions.jsonl");
         var record = await Records.Open(journal, results);
 

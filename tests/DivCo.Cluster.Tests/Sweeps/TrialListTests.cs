@@ -80,7 +80,8 @@ public sealed class TrialListTests
         }
 
         // Leave out the first measurement, which includes JIT compilation, and the last one, which has fewer decisions.
-        var (first, last) = (costs[1], costs[^2]);
+        var first = costs[1];
+        var last = costs[^2];
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"processor time of a decision: {first:0.000} ms at trial {Turns * Slots}, {last:0.000} ms at trial {Trials}; all: {string.Join(", ", costs.Select(cost => $"{cost:0.000}"))}"
         );

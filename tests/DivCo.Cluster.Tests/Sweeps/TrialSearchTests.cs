@@ -98,7 +98,8 @@ public sealed class TrialSearchTests
     public void In_logical_order_the_trials_do_not_depend_on_who_ends_first()
     {
         var spec = Specs.Random(maxTrials: 30, maxConcurrent: 4);
-        (spec.Method, spec.Order) = ("auto", "logical");
+        spec.Method = "auto";
+        spec.Order = "logical";
         Assert.Empty(SweepSpecRules.Check(spec));
         var sweeps = Enumerable
             .Range(0, 3)

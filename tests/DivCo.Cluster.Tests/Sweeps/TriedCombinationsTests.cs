@@ -64,7 +64,8 @@ public sealed class TriedCombinationsTests
     public void Confirming_begins_when_the_combinations_are_used_up()
     {
         var spec = Few("random", [0.5, 1, 2], [1]);
-        (spec.Limits.MaxTrials, spec.Confirm) = (30, new Confirm { Top = 2, Seeds = 2 });
+        spec.Limits.MaxTrials = 30;
+        spec.Confirm = new Confirm { Top = 2, Seeds = 2 };
         var state = PaperSweep.Run(spec, (trial, _) => trial.Parameters.Fields["tau"].NumberValue);
         Assert.Equal((SweepPhase.Succeeded, 7), (state.Phase, state.Trials.Count));
         Assert.Equal(

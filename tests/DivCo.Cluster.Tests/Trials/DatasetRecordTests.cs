@@ -23,7 +23,8 @@ public sealed class DatasetRecordTests : IDisposable
     public void After_the_first_worker_has_read_the_images_others_are_refused_for_any_trial(Split split, string part)
     {
         var images = Draw("project/images", shade: 0);
-        var (record, config) = (Record("project"), Config(images));
+        var record = Record("project");
+        var config = Config(images);
         Parallel.For(0, 16, _ => record.Open(config, split));
         var first = record.Open(config, split).Sha256;
         Assert.Equal(2, Directory.GetFiles(At("project/results/x/datasets")).Length); // of the files, and of the pixels
@@ -64,7 +65,8 @@ public sealed class DatasetRecordTests : IDisposable
         Places("project").Save(Spec(images));
         Record("project").Open(Config(images), Split.Train);
 
-        var (same, other) = (Draw("same", shade: 0), Draw("other", shade: 0.5f));
+        var same = Draw("same", shade: 0);
+        var other = Draw("other", shade: 0.5f);
         Assert.Equal(Spec(images), Places("project").WithKnownPaths(Spec(same)));
         Record("project").Check(DatasetRequest.For(Config(same), Split.Train, null), knownAs: images);
         Assert.Throws<DatasetException>(() =>
@@ -75,7 +77,8 @@ public sealed class DatasetRecordTests : IDisposable
     [Fact]
     public void Of_searched_folders_only_missing_ones_count_as_moved()
     {
-        var (cats, dogs) = (Draw("old/cats", shade: 0), Draw("old/dogs", shade: 0.5f));
+        var cats = Draw("old/cats", shade: 0);
+        var dogs = Draw("old/dogs", shade: 0.5f);
         Places("project").Save(Spec(cats, dogs));
         var given = Spec(At("new/birds"), At("new/dogs"), At("new/cats"));
         Assert.Empty(Places("project").FindMoved(given));

@@ -61,7 +61,8 @@ public sealed class MetricsFileTests : IDisposable
     [Fact]
     public async Task Lines_of_a_replaced_activation_are_dropped()
     {
-        var (first, second) = (new MetricsFile(Path), new MetricsFile(Path));
+        var first = new MetricsFile(Path);
+        var second = new MetricsFile(Path);
         await Report(first, epoch: 1, 1, 2, 3);
 
         // A second activation of the trial's grain starts quorum epoch 2, with a new set of

@@ -12,7 +12,8 @@ public sealed class MetricsReaderTests : IDisposable
     [Fact]
     public async Task A_following_reader_gets_each_line_once_even_if_the_trial_goes_back()
     {
-        var (file, reader) = (new MetricsFile(Path), new MetricsReader(Path, afterStep: 0));
+        var file = new MetricsFile(Path);
+        var reader = new MetricsReader(Path, afterStep: 0);
         Assert.Equal("", await Read(reader));
         await Append(file, 10, 20, 30);
         Assert.Equal("10 20 30", await Read(reader));
@@ -31,7 +32,8 @@ public sealed class MetricsReaderTests : IDisposable
     [Fact]
     public async Task A_checkpoint_that_is_reported_late_is_not_missed()
     {
-        var (file, reader) = (new MetricsFile(Path), new MetricsReader(Path, afterStep: 0));
+        var file = new MetricsFile(Path);
+        var reader = new MetricsReader(Path, afterStep: 0);
         await Append(file, 10, 20);
         await Read(reader);
         await file.Append(OfCheckpoint(10, ("diversity", double.NaN)));

@@ -48,7 +48,8 @@ public sealed class QuorumLifecycleTests
     [Fact]
     public void The_only_holder_of_the_state_is_awaited_while_it_finishes_a_long_update()
     {
-        var (slow, late) = (Says(QuorumMemberPhase.Halting, 5), _now + TimeSpan.FromMinutes(1));
+        var slow = Says(QuorumMemberPhase.Halting, 5);
+        var late = _now + TimeSpan.FromMinutes(1);
         var joins = Halting(_a, _b) with { Members = [_a] };
         Assert.Equal(QuorumPhase.Halting, Next(joins, Sees([_a, _b], late, (_a, slow), (_b, Holds(null)))).State.Phase);
         Assert.Equal([_b], Next(Halting(_a, _b), Sees([_a, _b], late, (_a, slow), (_b, Holds(_seven)))).State.Members);

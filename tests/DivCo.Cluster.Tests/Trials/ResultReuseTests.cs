@@ -120,7 +120,9 @@ public sealed class ResultReuseTests
     public void Steps_do_not_matter_unless_the_learning_rate_depends_on_the_last_one()
     {
         Assert.Equal(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(Trial(300)));
-        var (shorter, longer, other) = (Trial(100), Trial(300), Trial(100));
+        var shorter = Trial(100);
+        var longer = Trial(300);
+        var other = Trial(100);
         shorter.Optimizer.Schedule = longer.Optimizer.Schedule = "linear";
         other.Seed++;
         Assert.NotEqual(ResultReuse.KeyOf(shorter), ResultReuse.KeyOf(longer));
@@ -146,7 +148,9 @@ public sealed class ResultReuseTests
     public void Reports_are_those_that_the_trial_would_have_made_itself()
     {
         var trial = Trial(300);
-        (trial.ReportEvery, trial.Checkpoint.Every, trial.Evaluation) = (10, 20, new EvaluationSpec { Every = 40 });
+        trial.ReportEvery = 10;
+        trial.Checkpoint.Every = 20;
+        trial.Evaluation = new EvaluationSpec { Every = 40 };
         MetricsLine[] earlier =
         [
             OfLosses(10, ("loss_g", 1)),
@@ -232,7 +236,9 @@ public sealed class ResultReuseTests
             Eta = 3,
         };
         spec.Metric.Name = metric;
-        (spec.Trial.Steps, spec.Trial.Checkpoint.Every, spec.Trial.Checkpoint.KeepLast) = (100, every, 2);
+        spec.Trial.Steps = 100;
+        spec.Trial.Checkpoint.Every = every;
+        spec.Trial.Checkpoint.KeepLast = 2;
         spec.Trial.Evaluation = new() { Every = every };
         var history = Enumerable
             .Range(1, 10)
@@ -274,7 +280,8 @@ public sealed class ResultReuseTests
     private static TrialSpec Trial(int steps)
     {
         var trial = Specs.Random().Trial.Clone();
-        (trial.Steps, trial.Evaluation) = (steps, null);
+        trial.Steps = steps;
+        trial.Evaluation = null;
         return trial;
     }
 

@@ -51,7 +51,8 @@ public sealed class ResumePointTests : IDisposable
     [Fact]
     public void Only_the_first_quorum_after_a_recorded_checkpoint_leaves_it_to_the_workers_to_find_damage()
     {
-        var (older, newest) = (Write(30, epoch: 1), Write(50, epoch: 1));
+        var older = Write(30, epoch: 1);
+        var newest = Write(50, epoch: 1);
         Damage(newest);
         var state = Queued(CheckpointEntry.From(older), CheckpointEntry.From(newest));
         Assert.Equal(50, Choose(state).Checkpoint!.Step);
@@ -80,7 +81,8 @@ public sealed class ResumePointTests : IDisposable
     public void Another_hardware_class_or_arithmetic_needs_a_decision()
     {
         Write(50, epoch: 1);
-        var (state, inexact) = (Queued(), Queued().Order! with { Inexact = true });
+        var state = Queued();
+        var inexact = Queued().Order! with { Inexact = true };
         Assert.Null(Choose(state).On(TrainedFolder.Hardware, state.Order!).Problem);
         Assert.Equal(TrialConflict.NotExact, Choose(state).On("gpu", state.Order!).Conflict);
         Assert.Equal(50, Choose(state).On("gpu", inexact).Checkpoint!.Step);

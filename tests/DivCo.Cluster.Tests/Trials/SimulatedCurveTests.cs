@@ -11,7 +11,8 @@ public sealed class SimulatedCurveTests
     [Fact]
     public void Good_settings_end_better_and_all_begin_alike()
     {
-        var (good, bad) = (Curve(1.9953, 0.45, 0.0525), Curve(0.1, 1, 1));
+        var good = Curve(1.9953, 0.45, 0.0525);
+        var bad = Curve(0.1, 1, 1);
         Assert.Equal(Diversity(good, 1), Diversity(bad, 1), tolerance: 0.1);
         Assert.True(Diversity(good, Steps) > Diversity(bad, Steps) + 0.15);
         Assert.Equal(Diversity(good, Steps), Diversity(Curve(1.9953, 0.45, 0.0525), Steps));

@@ -225,13 +225,8 @@ public sealed class TrialLifecycleTests
     [Fact]
     public void One_sentence_says_what_a_trial_is_waiting_for()
     {
-        var (state, full) = (
-            Running() with
-            {
-                Reason = "trains on a/cpu0",
-            },
-            new Obstacle("cannot write /results: No space left on device")
-        );
+        var state = Running() with { Reason = "trains on a/cpu0" };
+        var full = new Obstacle("cannot write /results: No space left on device");
         Assert.Equal(new TrialStatus("trains on a/cpu0", ""), TrialStatus.Create(state, null, null, ""));
         Assert.Equal(
             new TrialStatus("waits for 2 devices", "waits for 2 devices"),

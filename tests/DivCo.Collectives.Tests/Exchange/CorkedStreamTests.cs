@@ -26,7 +26,8 @@ public sealed class CorkedStreamTests
         await socket.ConnectAsync(listener.LocalEndpoint, Cancellation);
         await using var stream = new CorkedStream(socket);
         using var peer = await listener.AcceptTcpClientAsync(Cancellation);
-        var (sent, received) = (new byte[writes.Sum()], new byte[writes.Sum()]);
+        var sent = new byte[writes.Sum()];
+        var received = new byte[writes.Sum()];
         new Random(1).NextBytes(sent);
 
         stream.Cork();

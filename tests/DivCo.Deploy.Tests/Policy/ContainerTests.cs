@@ -74,7 +74,8 @@ public sealed class ContainerTests
         var manifests = await Manifests.Render(name);
         Assert.All(manifests.Workloads, workload =>
         {
-            var (requests, limits) = (workload.Container.Resources.Requests, workload.Container.Resources.Limits);
+            var requests = workload.Container.Resources.Requests;
+            var limits = workload.Container.Resources.Limits;
             Assert.All((string[])["cpu", "memory"], what =>
                 Assert.True(
                     requests[what].ToDecimal() > 0 && requests[what].ToDecimal() <= limits[what].ToDecimal(),

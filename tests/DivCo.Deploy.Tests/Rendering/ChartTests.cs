@@ -16,10 +16,8 @@ public sealed class ChartTests
         var kustomize = await Manifests.Kustomize($"resources: [{folder}]");
         var claim = new Manifests(Source.Read($"{folder}/claim.yaml"));
         Assert.Empty(kustomize.Of<V1PersistentVolumeClaim>());
-        var (expected, found) = (
-            ToJson((await Manifests.Render(name)).Objects),
-            ToJson(kustomize.Objects.Concat(claim.Objects))
-        );
+        var expected = ToJson((await Manifests.Render(name)).Objects);
+        var found = ToJson(kustomize.Objects.Concat(claim.Objects));
         Assert.Equal(expected.Keys.Order(), found.Keys.Order());
         Assert.All(expected, it => Assert.True(JsonNode.DeepEquals(it.Value, found[it.Key])));
 

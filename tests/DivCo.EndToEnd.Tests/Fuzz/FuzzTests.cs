@@ -169,7 +169,8 @@ public sealed partial class FuzzTests
     /// <summary>Opens connections that send random bytes or almost valid HTTP/2.</summary>
     private static async Task<Outcomes> Garbage(Server server, int count)
     {
-        var (outcomes, mutation) = (new Outcomes(), new Mutation(new Random(Seed)));
+        var outcomes = new Outcomes();
+        var mutation = new Mutation(new Random(Seed));
         byte[] opening =
         [
             .. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8,
@@ -203,10 +204,8 @@ public sealed partial class FuzzTests
         for (var i = 0; i < count; i++)
         {
             using var socket = new TcpClient();
-            var (uri, body) = (
-                i % 2 == 0 ? server.Address : server.Exchange!,
-                i % 3 == 0 ? mutation.Garbage() : [.. opening, .. mutation.Mutate(opening[24..])]
-            );
+            var uri = i % 2 == 0 ? server.Address : server.Exchange!;
+            var body = i % 3 == 0 ? mutation.Garbage() : [.. opening, .. mutation.Mutate(opening[24..])];
             await socket.ConnectAsync(IPEndPoint.Parse(uri.Authority));
             await using var stream = socket.GetStream();
             try

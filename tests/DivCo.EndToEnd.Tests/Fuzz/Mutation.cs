@@ -57,7 +57,8 @@ internal sealed class Mutation(Random chance)
             return Garbage();
         }
 
-        var (at, copy) = (chance.Next(bytes.Length), (byte[])bytes.Clone());
+        var at = chance.Next(bytes.Length);
+        var copy = (byte[])bytes.Clone();
         switch (chance.Next(7))
         {
             case 0:

@@ -35,7 +35,8 @@ internal static class ListeningSockets
     /// </summary>
     private static IPEndPoint Parse(string text)
     {
-        var (address, port) = (Convert.FromHexString(text[..text.IndexOf(':')]), text[(text.IndexOf(':') + 1)..]);
+        var address = Convert.FromHexString(text[..text.IndexOf(':')]);
+        var port = text[(text.IndexOf(':') + 1)..];
         for (var word = 0; word < address.Length; word += 4)
         {
             Array.Reverse(address, word, 4);

@@ -13,8 +13,13 @@ internal sealed class Redis
     private readonly string[] _options;
     private DivcoProcess _process;
 
-    private Redis(Scenario scenario, int port, string[] options) =>
-        (_scenario, _port, _options, _process) = (scenario, port, options, Begin(scenario, port, options));
+    private Redis(Scenario scenario, int port, string[] options)
+    {
+        _scenario = scenario;
+        _port = port;
+        _options = options;
+        _process = Begin(scenario, port, options);
+    }
 
     public string Endpoints => $"127.0.0.1:{_port}";
 

@@ -56,10 +56,16 @@ public sealed class BenchTests
     public async Task Ended_trials_leave_no_open_files()
     {
         await using var scenario = new Scenario();
-        var folder = Path.Combine(Installation.Repository, "tests/DivCo.Bench");
-        var spec = File.ReadAllText($"{folder}/many-trials.yaml")
-            .Replace("2000", "100")
-            .Replace("../", $"{folder}/../");
+        var spec = """
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: many-trials}
+            spec:
+              method: random
+              limits: {max_trials: 100, max_concurrent: 1}
+              parameters: {optimizer.lr: {distribution: log_uniform, min: 0.00001, max: 0.001}}
+              trial: {steps: 2, batch_size: 2, objective: none, dataset: {name: modes}, model: {width: 1}}
+            """;
         var bench = await Run(scenario, "growth", scenario.Write("sweep.yaml", spec), "--output", "json");
         bench.MustSucceed();
         var files = bench

@@ -170,7 +170,8 @@ public sealed class CheckpointUseTests
             await Deadline.Until("the trial to drop what is being sent", () =>
                 !CheckpointFiles.Names(scenario, sweep.Id).Contains(name)
             );
-            var (header, bytes) = (download.ResponseStream.Current, new List<byte>());
+            var header = download.ResponseStream.Current;
+            var bytes = new List<byte>();
             files[Path.GetFileName(header.File)] = (header, bytes);
             await download.RequestStream.WriteAsync(new() { Offset = 0 }, cancel);
             while (bytes.Count < (int)header.Size && await download.ResponseStream.MoveNext(cancel))

@@ -56,7 +56,8 @@ internal static class GreyPng
             }
         }
 
-        var (length, sum) = (new byte[4], new byte[4]);
+        var length = new byte[4];
+        var sum = new byte[4];
         BinaryPrimitives.WriteInt32BigEndian(length, data.Length);
         BinaryPrimitives.WriteUInt32BigEndian(sum, ~check);
         return [.. length, .. content, .. sum];

@@ -132,7 +132,8 @@ public sealed class LostRedisTests
     {
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
-        var (right, wrong) = (await Redis.Start(scenario), await Redis.Start(scenario, "--appenddirname", "other"));
+        var right = await Redis.Start(scenario);
+        var wrong = await Redis.Start(scenario, "--appenddirname", "other");
         var server = await scenario.Server("lab", options: Storage(right));
         var sweep = await scenario.Submit(Spec(trials: 1, steps: 20), "--id", "done");
         await sweep.WaitForSuccess();

@@ -26,7 +26,8 @@ public sealed class OwnerTests
         string[] options = ["--tokens", tokens, "--devices", "sim:1", "--sim-step", "1s"];
         var north = await scenario.Server("north", options: options);
         using var channel = GrpcChannel.ForAddress(north.Address);
-        var (alice, bob) = (As(_alice, channel), As(_bob, channel));
+        var alice = As(_alice, channel);
+        var bob = As(_bob, channel);
         scenario.Environment["DIVCO_TOKEN"] = _alice;
         await scenario.Submit(Specs.Tiny(steps: 100_000, workers: 1), "--id", "hers");
         scenario.Environment.Remove("DIVCO_TOKEN");

@@ -14,7 +14,8 @@ public sealed class RecordsTests
     public async Task A_server_and_a_run_in_one_folder_know_the_same_sweeps()
     {
         await using var scenario = new Scenario { ServersFindRecords = true };
-        (scenario.Environment["HOME"], scenario.Environment["XDG_DATA_HOME"]) = ("/proc", "");
+        scenario.Environment["HOME"] = "/proc";
+        scenario.Environment["XDG_DATA_HOME"] = "";
         var server = await scenario.Server("north", devices: 0);
         await scenario.Submit(_spec, "--id", "waiting");
 
@@ -40,10 +41,8 @@ public sealed class RecordsTests
         await (await scenario.Submit(_spec, "--id", "other")).WaitForSuccess();
         await server.Stop();
         (await scenario.Run(Run(scenario, "original"))).MustSucceed();
-        var (original, copy) = (
-            Path.Combine(scenario.Results, "original"),
-            Path.Combine(scenario.Results, "original-backup")
-        );
+        var original = Path.Combine(scenario.Results, "original");
+        var copy = Path.Combine(scenario.Results, "original-backup");
         Assert.Equal(0, await scenario.Start("cp", "cp", ["-r", original, copy]).WaitForExit());
 
         (await Delete("original-backup")).MustSucceed();

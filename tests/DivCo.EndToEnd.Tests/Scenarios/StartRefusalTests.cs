@@ -47,7 +47,8 @@ public sealed class StartRefusalTests
         var redis = await Redis.Start(scenario);
         await redis.Kill();
         string[] records = ["--redis", redis.Endpoints];
-        var (patient, stopped) = (Start(scenario, "north", records), Start(scenario, "south", records));
+        var patient = Start(scenario, "north", records);
+        var stopped = Start(scenario, "south", records);
         await Task.WhenAll(patient.WaitForLine(redis.Endpoints), stopped.WaitForLine(redis.Endpoints));
 
         stopped.Send(Signal.Terminate);

@@ -208,7 +208,8 @@ public sealed class TransferTests
         Assert.Equal(StatusCode.Aborted, await Upload(south, header, [1]));
         var third = laptop.Start("submit", "sweep.yaml", "--id", "other", "--server", $"{south.Address}");
         await north.Kill();
-        (port.Target, port.Limit) = (south.Address, long.MaxValue);
+        port.Target = south.Address;
+        port.Limit = long.MaxValue;
         Assert.True(await second.WaitForExit() == 0, $"{second}");
         Assert.True(await third.WaitForExit() == 0, $"{third}");
         Assert.InRange(port.Bytes, 60 * MiB, 110 * MiB);
@@ -325,7 +326,8 @@ public sealed class TransferTests
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
         Draw(Path.Combine(scenario.Folder, "photos"), images: 4);
         Draw(Path.Combine(scenario.Folder, "scans"), images: 5);
-        var (submitter, viewer) = (await CreateToken("submitter"), await CreateToken("viewer"));
+        var submitter = await CreateToken("submitter");
+        var viewer = await CreateToken("viewer");
         await scenario.Server("only", options: ["--tokens", scenario.TokenFile()]);
         scenario.Environment["DIVCO_TOKEN"] = submitter;
 
@@ -508,7 +510,8 @@ public sealed class TransferTests
         public Laptop(Scenario scenario, string spec, int images)
         {
             Assert.SkipUnless(Environment.IsPrivilegedProcess, "a client's own mounts need root");
-            (_scenario, Folder) = (scenario, Path.Combine(scenario.Folder, "laptop"));
+            _scenario = scenario;
+            Folder = Path.Combine(scenario.Folder, "laptop");
             scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
             Draw(Path.Combine(Folder, "photos"), images);
             Write("sweep.yaml", spec);

@@ -39,7 +39,8 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
     /// <summary>Trains and disturbs one sweep, then measures the resources that the first server uses.</summary>
     public async Task<EnduranceSample> RunSweep(int runNumber, Hashes baseline)
     {
-        var (id, started) = ($"story-{runNumber}", Stopwatch.GetTimestamp());
+        var id = $"story-{runNumber}";
+        var started = Stopwatch.GetTimestamp();
         var sweep = await scenario.Submit(Baseline.Spec, "--id", id);
         await sweep.WaitForStep(step: 10 + (new Random(runNumber).Next(5) * 15));
         var kind = await Disturb(runNumber, sweep);
@@ -144,7 +145,9 @@ internal sealed record EnduranceSample(
     /// <summary>Formats the samples as a table with one row for every two minutes.</summary>
     public static string Table(IReadOnlyList<EnduranceSample> samples)
     {
-        var (rows, minutes, life) = ("", 0.0, samples.FirstOrDefault()?.Life);
+        var rows = "";
+        var minutes = 0.0;
+        var life = samples.FirstOrDefault()?.Life;
         List<(int Row, EnduranceSample Sample)> placed = [];
         foreach (var sample in samples)
         {

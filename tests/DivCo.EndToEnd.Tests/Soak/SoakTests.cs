@@ -145,10 +145,8 @@ public sealed class SoakTests
     {
         Redis.SkipIfMissing();
         var baseline = await SoakLedger.GetBaselineHashes(Soak.Endurance.Baseline);
-        var (started, number) = (
-            Stopwatch.GetTimestamp(),
-            SoakLedger.ReadSamples().Select(sample => sample.Story).DefaultIfEmpty(0).Max()
-        );
+        var started = Stopwatch.GetTimestamp();
+        var number = SoakLedger.ReadSamples().Select(sample => sample.Story).DefaultIfEmpty(0).Max();
         await using var scenario = new Scenario();
         using var disk = SmallDisk.Mount(scenario.Results, megabytes: 48);
         var endurance = await Soak.Endurance.Begin(scenario, disk);
@@ -174,7 +172,8 @@ public sealed class SoakTests
                 ]
         )
         {
-            var (before, after) = (life.Take((life.Count / 2) + 1).Max(figure), life.Skip(life.Count / 2).Max(figure));
+            var before = life.Take((life.Count / 2) + 1).Max(figure);
+            var after = life.Skip(life.Count / 2).Max(figure);
             Assert.True(
                 after <= before + mayGrow,
                 $"{what}: {before} in the first half, {after} in the second: {string.Join(' ', life.Select(figure))}"

@@ -59,10 +59,8 @@ public sealed class DatasetRulesTests
             (3, 32, false),
             (complete.Model.Channels, (int)complete.Dataset.LoadSize.NumberValue, complete.Dataset.Flip)
         );
-        (spec.Trial.Dataset.LoadSize, spec.Trial.Model) = (
-            Value.ForNumber(32),
-            new ModelSpec { ImageSize = Value.ForNumber(64) }
-        );
+        spec.Trial.Dataset.LoadSize = Value.ForNumber(32);
+        spec.Trial.Model = new ModelSpec { ImageSize = Value.ForNumber(64) };
         Assert.Mentions(
             string.Join('\n', Violations(spec)),
             "trial.dataset.load_size:",
@@ -76,11 +74,9 @@ public sealed class DatasetRulesTests
     public void Fills_may_be_judged_by_their_greys()
     {
         var spec = Spec(new DatasetSpec { Name = "fills" });
-        (spec.Trial.Task, spec.Trial.Evaluation, spec.Metric) = (
-            "paired",
-            new EvaluationSpec(),
-            new Metric { Name = "mode_coverage" }
-        );
+        spec.Trial.Task = "paired";
+        spec.Trial.Evaluation = new EvaluationSpec();
+        spec.Metric = new Metric { Name = "mode_coverage" };
         Assert.Empty(SweepSpecRules.Check(spec));
         spec.Trial.Model = new ModelSpec { ImageSize = Value.ForNumber(64) };
         Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.image_size:", "64", "fills", "32");

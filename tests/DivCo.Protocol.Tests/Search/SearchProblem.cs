@@ -61,7 +61,9 @@ internal sealed record SearchProblem(
     public double[] Search(ISearchMethod method, ulong seed, int atOnce, params int[] budgets)
     {
         List<Result> trials = [];
-        var (best, regret, regrets) = (double.PositiveInfinity, 0.0, new List<double>());
+        var best = double.PositiveInfinity;
+        var regret = 0.0;
+        var regrets = new List<double>();
         while (regrets.Count < budgets.Length)
         {
             var index = trials.Count;
@@ -127,8 +129,12 @@ internal sealed record SearchProblem(
 
     private static double DivCoLike(IReadOnlyDictionary<string, Value> values)
     {
-        var (u, tau, r) = (Math.Log10(At(values, "lambda")), At(values, "tau"), Math.Log10(At(values, "radius")));
-        var (a, b, c) = ((u - Math.Log10(tau / 0.45) - 0.3) / 0.2, (r + 1.4 - (0.4 * u)) / 0.35, (tau - 0.45) / 0.3);
+        var u = Math.Log10(At(values, "lambda"));
+        var tau = At(values, "tau");
+        var r = Math.Log10(At(values, "radius"));
+        var a = (u - Math.Log10(tau / 0.45) - 0.3) / 0.2;
+        var b = (r + 1.4 - (0.4 * u)) / 0.35;
+        var c = (tau - 0.45) / 0.3;
         var score =
             u > 0.7 && tau < 0.25
                 ? 0.02

@@ -48,7 +48,9 @@ internal static class StoppingProblem
             .ToList();
 
         var reached = new List<List<(int Step, double Score)>>();
-        var (running, paused, made) = (new List<int>(), new HashSet<int>(), 0);
+        var running = new List<int>();
+        var paused = new HashSet<int>();
+        var made = 0;
         var rungs = new int[Trials];
         while (true)
         {

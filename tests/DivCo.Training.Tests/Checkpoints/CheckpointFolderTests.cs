@@ -47,7 +47,8 @@ public sealed class CheckpointFolderTests : IDisposable
         JsonElement manifest = JsonDocument
             .Parse(File.ReadAllText(Path.Combine(written.Path, "manifest.json")))
             .RootElement;
-        (string weights, string optimizer) = (Sha256("weights.safetensors"), Sha256("optimizer.safetensors"));
+        string weights = Sha256("weights.safetensors");
+        string optimizer = Sha256("optimizer.safetensors");
         string state = Convert.ToHexStringLower(
             SHA256.HashData(Encoding.ASCII.GetBytes($"weights={weights}\noptimizer={optimizer}\nstep=200\n"))
         );

@@ -51,7 +51,6 @@ public sealed class TrainingConfigTests
         Assert.Equal(
             new PairedConfig
             {
-                Architecture = PairedArchitecture.BicycleGan,
                 Encoder = PairedEncoder.Vae,
                 LambdaL1 = 7,
                 LambdaKl = 0.02,
@@ -76,8 +75,8 @@ public sealed class TrainingConfigTests
     {
         var config = Parse("""{"task": "paired", "objective": "none", "model": {"architecture": "pix2pix"} }""");
         Assert.Equal(
-            (PairedArchitecture.Pix2Pix, PairedEncoder.Generator, 10.0, 0.0),
-            (config.Paired!.Architecture, config.Paired.Encoder, config.Paired.LambdaL1, config.Paired.LambdaKl)
+            (NetworkArchitecture.Pix2Pix, PairedEncoder.Generator, 10.0, 0.0),
+            (config.Model.Architecture, config.Paired!.Encoder, config.Paired.LambdaL1, config.Paired.LambdaKl)
         );
         Assert.Equal((0, 0, 1), (config.Model.LatentDim, config.Negatives, config.NegativeShards));
     }

@@ -48,7 +48,8 @@ public sealed class Cifar10Tests : IDisposable
     [Fact]
     public void Images_are_mirrored_only_on_request()
     {
-        var (plain, mirrored) = (new float[3072], new float[3072]);
+        var plain = new float[3072];
+        var mirrored = new float[3072];
         var flip = Augmentation.None with { Flip = true };
         Read(flip: false).CopyImage(3, flip, plain);
         Read(flip: true).CopyImage(3, flip, mirrored);

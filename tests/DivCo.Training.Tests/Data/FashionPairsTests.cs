@@ -20,7 +20,9 @@ public sealed class FashionPairsTests
             .Range(0, photographs.Count)
             .Where(i => photographs.ClassNames[photographs.Label(i)] is "sandal" or "sneaker" or "bag" or "ankle boot")
             .ToArray();
-        var (input, target, photograph) = (new float[1024], new float[1024], new float[1024]);
+        var input = new float[1024];
+        var target = new float[1024];
+        var photograph = new float[1024];
         for (var i = 0; i < count; i += 1 + (i % 211))
         {
             photographs.CopyImage(shoesAndBags[i], photograph);
@@ -38,7 +40,8 @@ public sealed class FashionPairsTests
     {
         var pairs = (ImagePairs)
             DatasetCatalog.Open("edges-to-fashion", Split.Train, Size, 1, DataRoot.OfFashionMnist());
-        var (input, target) = (new float[1024], new float[1024]);
+        var input = new float[1024];
+        var target = new float[1024];
         var onEdge = 0L;
         for (var i = 0; i < 2_000; i++)
         {
@@ -60,7 +63,8 @@ public sealed class FashionPairsTests
         Assert.Equal((count, count), (domains.CountA, domains.CountB));
         var sneakers = Enumerable.Range(0, photographs.Count).Where(i => photographs.Label(i) == 7).ToArray();
         var boots = Enumerable.Range(0, photographs.Count).Where(i => photographs.Label(i) == 9).ToArray();
-        var (found, expected) = (new float[1024], new float[1024]);
+        var found = new float[1024];
+        var expected = new float[1024];
         for (var i = 0; i < count; i += 97)
         {
             domains.CopyA(i, Augmentation.None, found);
@@ -76,11 +80,12 @@ public sealed class FashionPairsTests
     public void Both_sides_of_a_pair_are_mirrored_together_and_only_where_the_set_was_opened_for_it()
     {
         var request = new DatasetRequest("edges-to-fashion", Split.Train, Size, 1, DataRoot.OfFashionMnist());
-        var (fixedPairs, mirrored) = (
-            (ImagePairs)DatasetCatalog.Open(request),
-            (ImagePairs)DatasetCatalog.Open(request with { Flip = true })
-        );
-        var (input, target, other, otherTarget) = (new float[1024], new float[1024], new float[1024], new float[1024]);
+        var fixedPairs = (ImagePairs)DatasetCatalog.Open(request);
+        var mirrored = (ImagePairs)DatasetCatalog.Open(request with { Flip = true });
+        var input = new float[1024];
+        var target = new float[1024];
+        var other = new float[1024];
+        var otherTarget = new float[1024];
         var flip = Augmentation.None with { Flip = true };
         fixedPairs.CopyPair(5, flip, input, target);
         fixedPairs.CopyPair(5, Augmentation.None, other, otherTarget);
@@ -108,7 +113,8 @@ public sealed class FashionPairsTests
     public void Without_a_cache_a_set_has_the_same_images()
     {
         var request = new DatasetRequest("sneakers-to-boots", Split.Test, Size, 1, DataRoot.OfFashionMnist());
-        var (packed, plain) = (new float[1024], new float[1024]);
+        var packed = new float[1024];
+        var plain = new float[1024];
         ((ImageDomains)DatasetCatalog.Open(request)).CopyB(999, Augmentation.None, packed);
         ((ImageDomains)DatasetCatalog.Open(request with { Cache = "/proc/cache" })).CopyB(
             999,
@@ -142,7 +148,8 @@ public sealed class FashionPairsTests
         {
             for (var x = 0; x < Size; x++)
             {
-                var (gx, gy) = (0.0, 0.0);
+                var gx = 0.0;
+                var gy = 0.0;
                 for (var i = -1; i <= 1; i++)
                 {
                     for (var j = -1; j <= 1; j++)

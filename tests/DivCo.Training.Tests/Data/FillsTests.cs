@@ -123,7 +123,8 @@ public sealed class FillsTests
 
     private static (float[] Input, float[] Target) Copy(Fills fills, int pair)
     {
-        var (input, target) = (new float[Size * Size], new float[Size * Size]);
+        var input = new float[Size * Size];
+        var target = new float[Size * Size];
         fills.CopyPair(pair, Augmentation.None, input, target);
         return (input, target);
     }

@@ -57,7 +57,8 @@ public sealed class ModesTests
     {
         Modes one = Modes.Create(32, 3);
         Modes other = Modes.Create(32, 3);
-        (float[] first, float[] second) = (new float[one.ImageLength], new float[one.ImageLength]);
+        float[] first = new float[one.ImageLength];
+        float[] second = new float[one.ImageLength];
         for (int index = 99; index >= 0; index--)
         {
             other.CopyImage(index, second);
@@ -85,15 +86,15 @@ public sealed class ModesTests
             for (int mode = 0; mode < 8; mode++)
             {
                 ReadOnlySpan<float> centre = modes.Centre(label, mode);
-                (double mass, double x, double y) = (0, 0, 0);
+                double mass = 0;
+                double x = 0;
+                double y = 0;
                 for (int i = 0; i < centre.Length; i++)
                 {
                     double light = (centre[i] + 1) / 2;
-                    (mass, x, y) = (
-                        mass + light,
-                        x + (light * ((i % 64) - 31.5) / 32),
-                        y + (light * ((i / 64) - 31.5) / 32)
-                    );
+                    mass = mass + light;
+                    x = x + (light * ((i % 64) - 31.5) / 32);
+                    y = y + (light * ((i / 64) - 31.5) / 32);
                 }
 
                 Assert.Equal(0.55 * Math.Cos(mode * Math.PI / 4), x / mass, 0.01);

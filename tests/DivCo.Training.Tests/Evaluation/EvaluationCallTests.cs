@@ -71,10 +71,8 @@ public sealed class EvaluationCallTests
     [Fact]
     public void Results_of_a_pair_come_back_from_their_bytes()
     {
-        var (shape, numbers) = (
-            new EvaluationShape { HasErrors = true, HasGreys = true },
-            Enumerable.Range(0, 50).ToArray()
-        );
+        var shape = new EvaluationShape { HasErrors = true, HasGreys = true };
+        var numbers = Enumerable.Range(0, 50).ToArray();
         byte[] bytes =
         [
             .. numbers.SelectMany(i => BitConverter.GetBytes(i / 8.0)),

@@ -126,12 +126,15 @@ public sealed class PairMetricsTests : IDisposable
     public void An_image_counts_for_the_nearest_filling_unless_that_is_too_far()
     {
         var random = new Random(3);
-        var (input, target, found) = (new float[1024], new float[1024], new Dictionary<int, int>());
+        var input = new float[1024];
+        var target = new float[1024];
+        var found = new Dictionary<int, int>();
         for (var i = 0; i < 400; i++)
         {
             _test.CopyPair(i, Augmentation.None, input, target);
             var covered = target.Select(value => value > -1).ToArray();
-            var (fill, noise) = ((1.8 * random.NextDouble()) - 0.8, 0.1 * random.NextDouble());
+            var fill = (1.8 * random.NextDouble()) - 0.8;
+            var noise = 0.1 * random.NextDouble();
             float[] image =
             [
                 .. covered.Select(inside => (float)((inside ? fill : -1) + (noise * random.NextDouble()))),

@@ -20,7 +20,8 @@ public sealed class RealRowTests : IDisposable
     public void Real_images_of_a_class_are_others_than_those_that_make_the_bins()
     {
         const int samples = 2000;
-        var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
+        var training = Modes.Create(32, 1);
+        var test = Modes.Create(32, 1, Split.Test);
         var image = new float[training.ImageLength];
         var numbers = new Dictionary<string, int>();
         for (var i = 0; i < training.Count; i++)
@@ -47,7 +48,8 @@ public sealed class RealRowTests : IDisposable
     [Fact]
     public void Repeated_images_are_counted()
     {
-        var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
+        var training = Modes.Create(32, 1);
+        var test = Modes.Create(32, 1, Split.Test);
         Assert.Equal(0, RealImages.CountRepeats(training, test, test.Classes, training.Count, seed: 1));
         Assert.Equal(40, RealImages.CountRepeats(training, test, test.Classes, training.Count + 40, seed: 1));
     }
@@ -58,7 +60,8 @@ public sealed class RealRowTests : IDisposable
     [InlineData(13_000, 1_000)]
     public void Images_of_a_domain_are_only_repeated_after_all_were_used(int samples, int repeats)
     {
-        var (training, test) = (Shoes(Split.Train), Shoes(Split.Test));
+        var training = Shoes(Split.Train);
+        var test = Shoes(Split.Test);
         Assert.Equal(repeats, RealImages.CountRepeats(training, test, conditions: 2_000, samples, seed: 1));
 
         static Dataset Shoes(Split split) =>
@@ -69,7 +72,8 @@ public sealed class RealRowTests : IDisposable
     [Trait("speed", "long")]
     public void Real_images_show_all_modes_and_lie_near_other_real_images()
     {
-        var (training, test) = (Modes.Create(32, 1), Modes.Create(32, 1, Split.Test));
+        var training = Modes.Create(32, 1);
+        var test = Modes.Create(32, 1, Split.Test);
         var settings = new EvaluationSettings { Samples = 400, Seed = 3 };
         var result = Judge(settings, TestTrials.Config(), training, test);
         Assert.Null(result.Step);
@@ -85,7 +89,8 @@ public sealed class RealRowTests : IDisposable
     [Fact]
     public void On_fills_the_known_greys_are_the_real_answers()
     {
-        var (training, test) = (Fills.Create(32, 1, Split.Train), Fills.Create(32, 1, Split.Test));
+        var training = Fills.Create(32, 1, Split.Train);
+        var test = Fills.Create(32, 1, Split.Test);
         var settings = new EvaluationSettings
         {
             Samples = 10_000,

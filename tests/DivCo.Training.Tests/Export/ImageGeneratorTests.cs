@@ -26,10 +26,8 @@ public sealed class ImageGeneratorTests : IDisposable
     public void An_image_is_the_same_however_many_are_asked_for()
     {
         var generator = new ImageGenerator(_model, 7);
-        var (many, few) = (
-            generator.Generate(1, generator.RandomLatents(1, 40)),
-            generator.Generate(1, generator.RandomLatents(1, 3))
-        );
+        var many = generator.Generate(1, generator.RandomLatents(1, 40));
+        var few = generator.Generate(1, generator.RandomLatents(1, 3));
         Assert.Equal(many[..few.Length], few);
         Assert.NotEqual(few, generator.Generate(0, generator.RandomLatents(1, 3)));
     }
@@ -45,7 +43,8 @@ public sealed class ImageGeneratorTests : IDisposable
             "here",
             ComputeDevice.Cpu
         );
-        var (generator, other) = (new ImageGenerator(_model, 7), new ImageGenerator(alone, 7));
+        var generator = new ImageGenerator(_model, 7);
+        var other = new ImageGenerator(alone, 7);
         Assert.Equal(generator.ConditionNames, other.ConditionNames);
         Assert.Equal(
             generator.Generate(2, generator.RandomLatents(2, 3)),
@@ -57,7 +56,8 @@ public sealed class ImageGeneratorTests : IDisposable
     public void A_walk_goes_from_one_random_code_to_another_in_even_steps_and_keeps_its_length()
     {
         var generator = new ImageGenerator(_model, 7);
-        var (dim, ends) = (generator.LatentDim, generator.RandomLatents(1, 2));
+        var dim = generator.LatentDim;
+        var ends = generator.RandomLatents(1, 2);
         var codes = Enumerable.Range(0, 9).Select(i => generator.Interpolate(1, i / 8.0)).ToArray();
         Assert.All(Enumerable.Range(0, dim), i => Assert.Equal((ends[i], ends[dim + i]), (codes[0][i], codes[8][i])));
         var lengths = codes.Select(code => Math.Sqrt(code.Sum(value => (double)value * value))).ToArray();

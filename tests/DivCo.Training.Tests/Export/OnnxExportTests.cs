@@ -75,7 +75,7 @@ public sealed class OnnxExportTests : IDisposable
     {
         var config = PairedTrials
             .Config()
-            .With(PairedArchitecture.Pix2Pix)
+            .With(NetworkArchitecture.Pix2Pix)
             .With(PairedEncoder.Generator)
             .With(Terms.None);
         Export(
@@ -109,6 +109,8 @@ public sealed class OnnxExportTests : IDisposable
 
     [Theory]
     [InlineData("classes", 21, 38)]
+    [InlineData("projection", 21, 38)]
+    [InlineData("modulated", 45, 26)]
     [InlineData("BicycleGAN", 45, 26)]
     [InlineData("domains", 20, 36)]
     public void Rectangles_with_other_channels_are_the_same_in_PyTorch_and_in_ONNX(string trial, int height, int width)
@@ -117,8 +119,8 @@ public sealed class OnnxExportTests : IDisposable
         Export(config, data);
         var (file, inputs) = trial switch
         {
-            "classes" => ("generator.onnx", "latents=latents, labels=labels"),
-            "BicycleGAN" => ("generator.onnx", "image=image, latents=latents"),
+            "classes" or "projection" => ("generator.onnx", "latents=latents, labels=labels"),
+            "BicycleGAN" or "modulated" => ("generator.onnx", "image=image, latents=latents"),
             _ => ("a_to_b.onnx", "image=image, latents=latents"),
         };
         Run(

@@ -20,7 +20,8 @@ internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
     /// <summary>Returns the first trial of a file in <c>examples/paper</c>, with the data set and the sizes of a file in this folder.</summary>
     public static GoldenTrial Read(string file, string paper)
     {
-        var (trial, small) = (ReadPaper(paper, "divco"), Parse(file).Trial);
+        var trial = ReadPaper(paper, "divco");
+        var small = Parse(file).Trial;
         trial.Dataset = null;
         trial.MergeFrom(small);
         return Open(trial, file);

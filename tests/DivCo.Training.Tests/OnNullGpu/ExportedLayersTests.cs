@@ -1,5 +1,5 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
@@ -27,7 +27,8 @@ public sealed class ExportedLayersTests : NullGpuTest
     public void With_R1_they_have_the_losses_of_a_CPU()
     {
         var config = LayerTrials.Config(_mixed, Precision.Float32, r1: 1);
-        var (expected, actual) = (Train(config, ComputeDevice.Cpu), Train(config, Gpu(1)));
+        var expected = Train(config, ComputeDevice.Cpu);
+        var actual = Train(config, Gpu(1));
         Assert.All((string[])["loss_d", "loss_g", "loss_r1"], loss =>
             Assert.Equal(1, actual[loss] / expected[loss], 1e-3)
         );
@@ -53,7 +54,10 @@ public sealed class ExportedLayersTests : NullGpuTest
         ExpectsProblems = true;
         using var folder = new TemporaryFolder();
         Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
-        var files = new DirectoryInfo(folder).GetFiles("*.pt2").OrderBy(file => file.Name, StringComparer.Ordinal).ToList();
+        var files = new DirectoryInfo(folder)
+            .GetFiles("*.pt2")
+            .OrderBy(file => file.Name, StringComparer.Ordinal)
+            .ToList();
         Assert.True(files.Count >= 70);
         Assert.Equal(
             ["layer-cdist.pt2 r1", "layer-manhattan.pt2 r1", "layer-write_through_view.pt2 float32"],

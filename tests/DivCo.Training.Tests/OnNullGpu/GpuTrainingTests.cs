@@ -27,6 +27,8 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("cross cycle", Precision.Float32)]
     [InlineData("cycle", Precision.Bf16)]
     [InlineData("own step", Precision.Float32)]
+    [InlineData("projection", Precision.Bf16)]
+    [InlineData("modulated", Precision.Bf16)]
     public void A_trial_has_the_losses_and_gradients_of_a_CPU(string trial, Precision precision)
     {
         var (config, data) = Trial(trial, dataShards: 1);
@@ -77,6 +79,8 @@ public sealed class GpuTrainingTests : NullGpuTest
 
     [Theory]
     [InlineData("classes")]
+    [InlineData("projection")]
+    [InlineData("modulated")]
     [InlineData("BicycleGAN")]
     [InlineData("domains")]
     [Trait("speed", "long")]
@@ -84,7 +88,8 @@ public sealed class GpuTrainingTests : NullGpuTest
     {
         var (config, data) = ShapedTrials.Create(trial, new(28, 44), shards: 2);
         config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };
-        var (expected, actual) = (Train(config, data, _ => ComputeDevice.Cpu), Train(config, data, Gpu));
+        var expected = Train(config, data, _ => ComputeDevice.Cpu);
+        var actual = Train(config, data, Gpu);
         Assert.All(expected.Losses, loss =>
             Assert.Equal(loss.Value, actual.Losses[loss.Key], 1e-5 * Math.Max(1, Math.Abs(loss.Value)))
         );
@@ -158,8 +163,9 @@ public sealed class GpuTrainingTests : NullGpuTest
                 TestTrials.Modes
             ),
             "own step" => (StepTrials.Config(steps: 2, dataShards), TestTrials.Modes),
+            "projection" or "modulated" => ShapedTrials.Create(name, 32, dataShards),
             "BicycleGAN" => (pairs, PairedTrials.Waves),
-            "pix2pix" => (pairs.With(PairedArchitecture.Pix2Pix), PairedTrials.Waves),
+            "pix2pix" => (pairs.With(NetworkArchitecture.Pix2Pix), PairedTrials.Waves),
             "cross cycle" => (
                 UnpairedTrials.Config(dataShards) with
                 {

@@ -52,7 +52,8 @@ public sealed class StepGraphTests : NullGpuTest
         using var folder = new TemporaryFolder();
         var config = NoiseTests.ExportModulated(folder);
         var trial = new GpuTrial(config with { Steps = 4, ReportEvery = 1 }, TestTrials.Modes);
-        var (expected, before) = (await WithoutGraphs(trial), Counters(1));
+        var expected = await WithoutGraphs(trial);
+        var before = Counters(1);
         Assert.Equal(expected, (await trial.Train(_ => Gpu(1), 1)).Results);
         Assert.NotEqual(0, (Counters(1) - before).GraphLaunches);
         Assert.Equal(0, PrecisionScope.ReadsWhileHeld);

@@ -13,7 +13,8 @@ public sealed class OverlapTests
         using var exchanging = new ManualResetEventSlim();
         using var computing = new ManualResetEventSlim();
         var overlap = new Overlap();
-        var (here, there) = (Environment.CurrentManagedThreadId, 0);
+        var here = Environment.CurrentManagedThreadId;
+        var there = 0;
         overlap.Run(
             () =>
             {
@@ -37,7 +38,8 @@ public sealed class OverlapTests
     [Fact]
     public void Without_work_there_is_no_other_thread()
     {
-        var (here, there) = (Environment.CurrentManagedThreadId, 0);
+        var here = Environment.CurrentManagedThreadId;
+        var there = 0;
         new Overlap().Run(() => there = Environment.CurrentManagedThreadId, []);
         Assert.Equal(here, there);
     }

@@ -122,7 +122,8 @@ public sealed class ContrastiveLossTests
         var values = new double[(negatives + 2) * batch * Features];
         for (var i = 0; i < values.Length; i++)
         {
-            var (row, j) = (i / Features, i % Features);
+            var row = i / Features;
+            var j = i % Features;
             values[i] = Math.Sin(0.2 + (0.7 * (row / batch)) + (0.3 * j) + (0.5 * (row % batch)));
         }
 

@@ -10,7 +10,8 @@ public sealed class ModeSeekingLossTests
     public void The_loss_and_its_gradient_have_the_values_of_the_released_code()
     {
         using var scope = NewDisposeScope();
-        var (first, second) = (Images(0), Images(0.4).requires_grad_());
+        var first = Images(0);
+        var second = Images(0.4).requires_grad_();
         var statistics = Sums(first, second, Latents(Math.Sin), Latents(Math.Cos));
         var values = statistics.data<double>().ToArray();
         Assert.Equal(0.168401802079, values[0] / values[1], 1e-12);
@@ -25,7 +26,10 @@ public sealed class ModeSeekingLossTests
     public void Shards_give_the_ratio_of_the_whole_batch_and_not_the_mean_of_their_own()
     {
         using var scope = NewDisposeScope();
-        var (first, second, z1, z2) = (Images(0), Images(0.4).requires_grad_(), Latents(Math.Sin), Latents(Math.Cos));
+        var first = Images(0);
+        var second = Images(0.4).requires_grad_();
+        var z1 = Latents(Math.Sin);
+        var z2 = Latents(Math.Cos);
         Tensor[] shards =
         [
             .. Enumerable.Range(0, 2).Select(i => Sums(Row(first, i), Row(second, i), Row(z1, i), Row(z2, i))),

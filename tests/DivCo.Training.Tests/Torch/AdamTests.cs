@@ -24,7 +24,9 @@ public sealed class AdamTests
             ComputeDevice.Cpu
         );
         using var adam = new Adam(config, parameters);
-        var (p, m, v) = (new double[37], new double[37], new double[37]);
+        var p = new double[37];
+        var m = new double[37];
+        var v = new double[37];
         for (var i = 0; i < p.Length; i++)
         {
             parameters.ValuesOf(0)[i] = (float)Math.Sin(i);

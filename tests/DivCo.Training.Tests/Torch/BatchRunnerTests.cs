@@ -23,7 +23,9 @@ public sealed class BatchRunnerTests
     public void Only_a_few_batches_run_ahead_and_none_outlives_a_cancellation(int threads)
     {
         using var cancel = new CancellationTokenSource();
-        var (started, ended, taken) = (0, 0, 0);
+        var started = 0;
+        var ended = 0;
+        var taken = 0;
         var batches = new BatchRunner(threads, cancel.Token).Run("test", long.MaxValue, _ =>
         {
             Interlocked.Increment(ref started);

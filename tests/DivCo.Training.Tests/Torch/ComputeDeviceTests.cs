@@ -109,7 +109,8 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
                 width
             )
             .sin();
-        var (one, other) = (values.clone().requires_grad_(), values.clone().requires_grad_());
+        var one = values.clone().requires_grad_();
+        var other = values.clone().requires_grad_();
         var expected = Layers.PadReflected(one, pixels);
         var weights = expected.detach().cos();
         autograd.backward([expected], [weights], inputs: [one]);

@@ -43,7 +43,8 @@ public sealed class NormLayersTests
         _ = new NormLayers(Norm.Batch, statistics, training: true).Apply("layer", Parameters(), x);
 
         var channels = x.permute(1, 0, 2, 3).flatten(1).to(float64);
-        var (mean, variance) = (channels.mean([1]), channels.var([1], unbiased: true));
+        var mean = channels.mean([1]);
+        var variance = channels.var([1], unbiased: true);
         for (var i = 0; i < 3; i++)
         {
             Assert.Equal(mean[i].item<double>(), statistics.Constants["layer.running_mean"][i].item<float>(), 1e-6);

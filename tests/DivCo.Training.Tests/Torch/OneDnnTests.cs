@@ -38,14 +38,16 @@ public sealed class OneDnnTests
             var weights = new Numbers(maps, channels, Kernel, seed: 3);
             var expected = Convolve(large, small, weights, stride, padding);
 
-            var (x, w) = (large.Leaf(), weights.Leaf());
+            var x = large.Leaf();
+            var w = weights.Leaf();
             var y = nn.functional.conv2d(x, w, null, [stride, stride], [padding, padding]);
             y.backward([small.Leaf().detach()]);
             Compare("forward", y, expected.Small);
             Compare("backward", x.grad!, expected.Large);
             Compare("backward to the weights", w.grad!, expected.Weights);
 
-            (x, w) = (small.Leaf(), weights.Leaf());
+            x = small.Leaf();
+            w = weights.Leaf();
             y = nn.functional.conv_transpose2d(x, w, null, [stride, stride], [padding, padding]);
             y.backward([large.Leaf().detach()]);
             Compare("transposed forward", y, expected.Large);
@@ -123,11 +125,9 @@ public sealed class OneDnnTests
         int padding
     )
     {
-        var (toLarge, toSmall, toWeights) = (
-            new double[large.Values.Length],
-            new double[small.Values.Length],
-            new double[weights.Values.Length]
-        );
+        var toLarge = new double[large.Values.Length];
+        var toSmall = new double[small.Values.Length];
+        var toWeights = new double[weights.Values.Length];
         for (var image = 0; image < small.Rows; image++)
         for (var map = 0; map < small.Channels; map++)
         for (var y = 0; y < small.Size; y++)
@@ -136,7 +136,8 @@ public sealed class OneDnnTests
         for (var i = 0; i < Kernel; i++)
         for (var j = 0; j < Kernel; j++)
         {
-            var (row, column) = ((y * stride) + i - padding, (x * stride) + j - padding);
+            var row = (y * stride) + i - padding;
+            var column = (x * stride) + j - padding;
             if (row < 0 || row >= large.Size || column < 0 || column >= large.Size)
             {
                 continue;

@@ -34,7 +34,9 @@ internal sealed unsafe class OperatorCount : IDisposable
 
     public OperatorCount()
     {
-        (_count, _kernels, _open) = (0, [], []);
+        _count = 0;
+        _kernels = [];
+        _open = [];
         var callback = new Callback
         {
             Start = &Begin,

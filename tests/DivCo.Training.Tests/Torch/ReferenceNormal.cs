@@ -11,7 +11,8 @@ internal static class ReferenceNormal
     /// <summary>Returns the cumulative distribution at n of a standard normal variable that is at least r away from q.</summary>
     public static double CdfOutside(double n, double q, double r)
     {
-        var (below, above) = (Cdf(q - r), Cdf(-q - r));
+        var below = Cdf(q - r);
+        var above = Cdf(-q - r);
         return n <= q - r ? Cdf(n) / (below + above)
             : n < q + r ? below / (below + above)
             : 1 - (Cdf(-n) / (below + above));
@@ -21,7 +22,8 @@ internal static class ReferenceNormal
 
     private static double Series(double x)
     {
-        var (term, sum) = (x, x);
+        var term = x;
+        var sum = x;
         for (var k = 3; k < 200; k += 2)
         {
             term *= x * x / k;

@@ -71,10 +71,8 @@ public sealed class TorchInstallationTests : IDisposable
     [Fact]
     public void Links_to_a_cache_are_not_followed()
     {
-        var (cache, links) = (
-            Lay(Path.Combine(_folder, "cache"), "2.10.0", cuda: false),
-            Path.Combine(_folder, "torch")
-        );
+        var cache = Lay(Path.Combine(_folder, "cache"), "2.10.0", cuda: false);
+        var links = Path.Combine(_folder, "torch");
         Directory.CreateDirectory(links);
         File.CreateSymbolicLink(Path.Combine(links, "libtorch_cpu.so"), Path.Combine(cache, "libtorch_cpu.so"));
         Assert.Equal(links, TorchInstallation.Find(links, "").Folder);

@@ -29,8 +29,7 @@ internal sealed class FakeCheckpointService(FakeCluster cluster) : CheckpointSer
             {
                 Samples =
                 {
-                    Steps(trial)
-                        .Select(step => new Sample { TrialId = trial.Id, Name = $"step-{step:000000}.png" }),
+                    Steps(trial).Select(step => new Sample { TrialId = trial.Id, Name = $"step-{step:000000}.png" }),
                 },
             }
         );

@@ -53,7 +53,10 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Number of calls of <see cref="Break"/>.</summary>
     public int Breaks => Volatile.Read(ref _breaks);
 
-    public static async Task<FakeCluster> Start(Sweep? sweep = null, TransferService.TransferServiceBase? transfers = null)
+    public static async Task<FakeCluster> Start(
+        Sweep? sweep = null,
+        TransferService.TransferServiceBase? transfers = null
+    )
     {
         var cluster = new FakeCluster();
         if (sweep is not null)
@@ -112,8 +115,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     }
 
     /// <summary>Changes a trial as the cluster would: the sweep gets a new revision and may get another best trial.</summary>
-    public void Change(string trialId, Action<Trial> change) =>
-        Revise(trialId, sweep =>
+    public void Change(string trialId, Action<Trial> change) => Revise(trialId, sweep =>
         {
             var trial = sweep.Status.Trials[TrialId.Parse(trialId).Index];
             change(trial);
@@ -122,8 +124,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         });
 
     /// <summary>Gives a sweep a new revision, changes it, and returns a copy.</summary>
-    public Sweep Revise(string id, Action<Sweep> change) =>
-        Read(id, sweep =>
+    public Sweep Revise(string id, Action<Sweep> change) => Read(id, sweep =>
         {
             sweep.Status.Revision++;
             change(sweep);

@@ -14,6 +14,13 @@ internal sealed class FakeClusterService(FakeCluster cluster) : ClusterService.C
     public override Task<ListDevicesResponse> ListDevices(ListDevicesRequest request, ServerCallContext context)
     {
         cluster.Admit(context);
-        return Task.FromResult(new ListDevicesResponse { Devices = { cluster.Devices }, Servers = { cluster.Servers }, Warnings = { cluster.Warnings } });
+        return Task.FromResult(
+            new ListDevicesResponse
+            {
+                Devices = { cluster.Devices },
+                Servers = { cluster.Servers },
+                Warnings = { cluster.Warnings },
+            }
+        );
     }
 }

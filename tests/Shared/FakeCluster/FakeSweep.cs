@@ -192,18 +192,21 @@ internal static class FakeSweep
         const string Diverged =
             "loss_adv became NaN at step 5: the training has diverged; lower optimizer.lr (now 1) or the weights of the losses";
         var sweep = Create(id, 3, running: 0);
-        (sweep.Status.State, sweep.Status.Reason) = (State.Failed, "3 failed of 3 trials");
+        sweep.Status.State = State.Failed;
+        sweep.Status.Reason = "3 failed of 3 trials";
         foreach (var (i, trial) in sweep.Status.Trials.Index())
         {
             trial.ClearValue();
             trial.Metrics.Clear();
             trial.Collapse = null;
-            (trial.State, trial.Step) = (State.Failed, i == 1 ? 0 : 5);
+            trial.State = State.Failed;
+            trial.Step = i == 1 ? 0 : 5;
             trial.Reason =
                 i == 1
                     ? "worker-0/cpu0: out of GPU memory: needed 2 GiB, but only 1 GiB of 24 GiB is free"
                     : $"worker-0/cpu0: {Diverged}";
-            (trial.Events[^1].Step, trial.Events[^1].Text) = (trial.Step, trial.Reason);
+            trial.Events[^1].Step = trial.Step;
+            trial.Events[^1].Text = trial.Reason;
             while (trial.Events.Count > 2)
             {
                 trial.Events.RemoveAt(1);
@@ -245,7 +248,8 @@ internal static class FakeSweep
 
         if (ranked.Count > 0)
         {
-            (sweep.Status.Best, sweep.Status.BestValue) = (ranked[0].Id, ranked[0].Value);
+            sweep.Status.Best = ranked[0].Id;
+            sweep.Status.BestValue = ranked[0].Value;
         }
 
         return sweep;
@@ -272,10 +276,8 @@ internal static class FakeSweep
         var random = new Random(TrialId.Parse(trial.Id).Index);
         for (var step = 10; step <= trial.Step; step += 10)
         {
-            var (progress, isAlone) = (
-                step / (double)Steps,
-                step is > 150 and <= 200 && trial.Events.Any(one => one.Kind == "worker_lost")
-            );
+            var progress = step / (double)Steps;
+            var isAlone = step is > 150 and <= 200 && trial.Events.Any(one => one.Kind == "worker_lost");
             var report = new MetricsReport
             {
                 Step = step,
@@ -302,18 +304,19 @@ internal static class FakeSweep
 
     private static double At(Trial trial, int step)
     {
-        var (start, end) = (MetricOf(trial) == "diversity" ? 0 : 0.72, trial.HasValue ? trial.Value : 0.5);
+        var start = MetricOf(trial) == "diversity" ? 0 : 0.72;
+        var end = trial.HasValue ? trial.Value : 0.5;
         return start + ((end - start) * (1 - Math.Exp(-4.0 * step / Steps)) / (1 - Math.Exp(-4)));
     }
 
     private static Trial Draw(string sweep, int index, Random random, State state, bool withWords)
     {
-        var (weight, tau, radius) = (
-            Math.Pow(10, (2 * random.NextDouble()) - 1),
-            0.2 + (0.8 * random.NextDouble()),
-            Math.Pow(10, -3 * random.NextDouble())
-        );
-        var (objective, noise, fails) = (random.Next(3), random.NextDouble(), random.NextDouble() < 0.01 || index == 3);
+        var weight = Math.Pow(10, (2 * random.NextDouble()) - 1);
+        var tau = 0.2 + (0.8 * random.NextDouble());
+        var radius = Math.Pow(10, -3 * random.NextDouble());
+        var objective = random.Next(3);
+        var noise = random.NextDouble();
+        var fails = random.NextDouble() < 0.01 || index == 3;
         state = state == State.Succeeded && fails ? State.Failed : state;
         state = state == State.Succeeded && index % 7 == 5 ? State.Paused : state;
         var trial = new Trial

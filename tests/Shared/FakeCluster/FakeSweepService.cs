@@ -54,7 +54,9 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
     public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
         cluster.Admit(context);
-        return Task.FromResult(request.WithoutTrials ? cluster.Read(request.Id, WithoutTrials) : cluster.Find(request.Id));
+        return Task.FromResult(
+            request.WithoutTrials ? cluster.Read(request.Id, WithoutTrials) : cluster.Find(request.Id)
+        );
     }
 
     /// <summary>The first page is empty, so a client that doesn't ask for the next one sees nothing.</summary>
@@ -66,7 +68,9 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
             return Task.FromResult(new ListSweepsResponse { NextPageToken = "more" });
         }
 
-        return Task.FromResult(new ListSweepsResponse { Sweeps = { cluster.Listed ?? cluster.ReadAll(WithoutTrials) } });
+        return Task.FromResult(
+            new ListSweepsResponse { Sweeps = { cluster.Listed ?? cluster.ReadAll(WithoutTrials) } }
+        );
     }
 
     public override Task<ListTrialsResponse> ListTrials(ListTrialsRequest request, ServerCallContext context)

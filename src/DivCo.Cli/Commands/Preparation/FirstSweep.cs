@@ -3,7 +3,6 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 
@@ -15,46 +14,41 @@ internal static class FirstSweep
     // A name such as 'no' or 'true' needs quotes, because YAML wouldn't read it as text.
     private static readonly string[] _otherTypes = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
 
-    /// <param name="hasGpus">True if this machine trains on GPUs, which need a different number of shards.</param>
-    public static string Write(
-        string name,
-        string path,
-        FolderGuess guess,
-        TrainingSize size,
-        ImageChoices choices,
-        bool hasGpus
-    )
+    /// <param name="path">The value of <c>dataset.path</c>.</param>
+    public static string Write(string name, string path, ImageProposal proposal)
     {
-        var (task, heldBack) = (DatasetKinds.TaskOf(guess.Kind), guess.HeldBack);
+        var guess = proposal.Guess;
+        var size = proposal.Size;
+        var task = DatasetKinds.TaskOf(guess.Kind);
+        var recipe = TrainingRecipe.Choose(task, size, proposal.HasFewImages);
         var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
-        var defaults = SweepDefaults.Apply(new SweepSpec { Trial = trial });
-        var shards = SpeedAdvice.ShardsFor(defaults, hasGpus);
-        var (tau, weight) = (defaults.Trial.Tau, defaults.Trial.LambdaContra);
-        var dataset = string.Concat(from line in choices.Dataset select $"\n      {line.Field, -30} # {line.Comment}");
-        var model = string.Join(", ", [.. choices.Model, $"width: {size.Width}"]);
-        var newer = task == Tasks.Unpaired ? "" : "   # for newer networks, see divco.models in docs/networks.md";
-        var evaluation = heldBack > 0 ? DescribeEvaluation(size, heldBack) : "";
+        var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), proposal.HasGpus);
+        var dataset = string.Concat(
+            from line in proposal.Choices.Dataset
+            select $"\n      {line.Field, -30} # {line.Comment}"
+        );
+        var losses = string.Concat(from line in recipe.Losses select $"\n    {line.Field, -32} # {line.Comment}");
+        var search = string.Concat(from line in recipe.Search select $"\n  #   {line}");
+        var architecture = recipe.Architecture is null ? "" : $"architecture: {recipe.Architecture}, ";
+        var model = architecture + string.Join(", ", [.. proposal.Choices.Model, $"width: {size.Width}"]);
+        var evaluation = guess.HeldBack > 0 ? DescribeEvaluation(size, guess.HeldBack) : "";
         return $$"""
             # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: {{Quote(name)}}}
             spec:
-              # parameters:                      # uncomment these four lines to try five settings of the DivCo loss
-              #   lambda_contra: {distribution: log_uniform, min: {{weight * 0.3:G3}}, max: {{weight * 3:G3}}}
-              #   tau: {distribution: log_uniform, min: {{tau * 0.3:G3}}, max: {{tau}}}
+              # parameters:                      # uncomment these lines to try five settings{{search}}
               # limits: {max_trials: 5}
               trial:
                 task: {{task}}
                 dataset:
                   name: image-folder
                   path: {{Quote(path)}}{{(guess.Subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
-                model: {{{model}}}{{newer}}
-                optimizer: {lr: {{size.LearningRate}}, average: 0.999}
+                model: {{{model}}}
+                optimizer: {{{recipe.Optimizer}}}
                 batch_size: {{size.Batch}}
-                shards: {data: {{shards}}}               # one trial can use up to this many devices
-                objective: divco                 # for a plain GAN, write none and remove the next line
-                negatives: 4                     # images from distant latents, which an image must differ from
+                shards: {data: {{shards}}}               # one trial can use up to this many devices{{losses}}
                 steps: {{size.Steps, -25}} # more steps give better images
                 checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
 

@@ -19,7 +19,8 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
     /// <summary>Returns a line for each change, with the field that controls it.</summary>
     public IEnumerable<string> Describe()
     {
-        var (size, isTraining) = (request.ImageSize, request.Split == Split.Train);
+        var size = request.ImageSize;
+        var isTraining = request.Split == Split.Train;
         var load = isTraining ? request.LoadSize ?? size : size;
         if (report.Scales is var (a, b))
         {
@@ -72,7 +73,8 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
 
         foreach (var (name, _, values) in ListParts())
         {
-            var (format, (low, high)) = (values.Format, values.Format.Limits);
+            var format = values.Format;
+            var (low, high) = values.Format.Limits;
             var clipped =
                 format.Range is not null && values.Clipped > 0 ? $", and about {values.Clipped:0.#%} are clipped" : "";
             yield return format switch
@@ -108,7 +110,8 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
 
     private string? FindLoss(string name, string prefix, ValueSurvey values)
     {
-        var (format, (low, high)) = (values.Format, values.Format.Limits);
+        var format = values.Format;
+        var (low, high) = values.Format.Limits;
         var used = (Math.Min(high, values.Max) - Math.Max(low, values.Min)) / (high - low);
         var range =
             $"a sample of them has values from {(float)values.Min} to {(float)values.Max}; set dataset.{prefix}range to the values that matter";

@@ -24,7 +24,7 @@ internal static class ImageCheck
         "dataset.crop",
         "dataset.flip",
         "dataset.subfolders",
-"dataset.held_out",
+        "dataset.held_out",
         "dataset.labels",
         "dataset.class_column",
         "dataset.direction",

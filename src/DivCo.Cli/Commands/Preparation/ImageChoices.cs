@@ -20,6 +20,8 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
         ImageSize size
     )
     {
+        // Grey images are often digits, letters or scans, in which left and right differ.
+        var isColour = parts[^1] is { Channels: >= 3, Labels: null };
         List<string> model = [$"image_size: {size.Setting}"];
         List<(string, string)> dataset =
         [
@@ -27,8 +29,20 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
                 $"crop: {crop}",
                 "center: the middle part; none: squeeze all of it; random: patches at the original scale"
             ),
-            ("flip: false", "true mirrors images at random; this helps if left and right mean the same"),
+            (
+                $"flip: {(isColour ? "true" : "false")}",
+                "mirrors images at random; false if left and right differ, as in text"
+            ),
         ];
+
+        var heldOut =
+            guess.HeldBack > 0 || isPack
+                ? 0
+                : TrainingRecipe.ChooseHeldOut(guess.Parts, guess.Kind == DatasetKind.ImageDomains);
+        if (heldOut > 0)
+        {
+            dataset.Add(($"held_out: {heldOut:0.###}", "share of the images that only the metrics see"));
+        }
 
         // The default of load_size would enlarge pairs and domains.
         if (guess.Kind != DatasetKind.LabelledImages && crop != "random")

@@ -21,6 +21,9 @@ internal sealed record ImageProposal(
     private const double UsualHours = 1 / 6.0;
     private const int MeasuredSeconds = 20;
 
+    /// <summary>Decided by the estimated number of steps, so a measurement doesn't change it.</summary>
+    public bool HasFewImages { get; private init; }
+
     /// <summary>Returns the name of a sweep for these images.</summary>
     public static string ChooseName(string folder)
     {
@@ -63,7 +66,7 @@ internal sealed record ImageProposal(
 
     /// <summary>Returns the text of the sweep file.</summary>
     /// <param name="path">The value of <c>dataset.path</c>.</param>
-    public string Write(string path) => FirstSweep.Write(ChooseName(Folder), path, Guess, Size, Choices, HasGpus);
+    public string Write(string path) => FirstSweep.Write(ChooseName(Folder), path, this);
 
     private static ImageProposal Create(string folder, bool hasGpus, string? crop, double? hours)
     {
@@ -93,6 +96,9 @@ internal sealed record ImageProposal(
             size = size with { Image = size.Image.Divide(scale).Multiply(scale) };
         }
 
-        return new(folder, guess, size, ImageChoices.Propose(guess, values, isPack, crop, size.Image), hasGpus);
+        return new(folder, guess, size, ImageChoices.Propose(guess, values, isPack, crop, size.Image), hasGpus)
+        {
+            HasFewImages = TrainingRecipe.HasFewImages(size, guess.Images),
+        };
     }
 }

@@ -181,9 +181,7 @@ internal sealed record ImageReport(JsonNode Json, IReadOnlyList<string> Lines, I
             Tasks.Unpaired or Tasks.Tensors => training.Folders.Max(folder => folder.Value),
             _ => training.Count,
         };
-        var isBicycleGan = trial.Task == "paired" && trial.Model.Architecture != "pix2pix" && !trial.Model.HasGenerator;
-        // These models also generate images from random latent codes. To judge those images, the discriminators need a second batch of real images.
-        var batches = !trial.HasStep && (isBicycleGan || trial.Task == "unpaired") ? 2 : 1;
+        var batches = Tasks.ImagesPerCondition(trial);
         var needed = batches * trial.BatchSize;
         if (needed > images)
         {

@@ -3,7 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;

@@ -47,7 +47,8 @@ internal static class PlanCommand
                 "can't estimate the cost: this machine can't train a trial; see the errors above"
             );
         var plan = SweepCost.Estimate(spec, devices, measured.Cost);
-        var (diskBytes, cacheBytes) = (measured.CheckpointBytes * plan.Checkpoints, CountCacheBytes(spec));
+        var diskBytes = measured.CheckpointBytes * plan.Checkpoints;
+        var cacheBytes = CountCacheBytes(spec);
         var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel);
         var advice = SpeedAdvice.For(spec, hasGpus);
         terminal.WriteResult(

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
@@ -73,7 +73,8 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             ExchangeTimeouts.Default,
             cancel
         );
-        var (ends, written) = (new List<long>(), (WrittenCheckpoint?)null);
+        var ends = new List<long>();
+        WrittenCheckpoint? written = null;
         TrainingLoop.Run(
             new TrainingRun
             {

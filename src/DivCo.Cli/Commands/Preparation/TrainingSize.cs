@@ -22,9 +22,6 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
     /// <summary>Ten, or one for each hour, so that a crash loses little.</summary>
     private int Checkpoints => Math.Max(10, (int)Math.Ceiling(Hours));
 
-    /// <summary>Narrow networks learn faster with a higher rate. From width 40, it's that of the papers.</summary>
-    public double LearningRate => Math.Max(2e-4, 0.008 / Width);
-
     /// <summary>Returns a copy with the time of a step that has led to this value of <see cref="Steps"/>.</summary>
     public TrainingSize WithSteps(int steps) => this with { StepSeconds = Hours * 3600 / steps };
 

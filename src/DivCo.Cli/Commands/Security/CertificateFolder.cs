@@ -19,7 +19,8 @@ internal sealed class CertificateFolder(string path)
     /// <exception cref="CommandException">The files are damaged or don't belong together, or the authority has expired.</exception>
     public CertificateAuthority OpenAuthority(DateTimeOffset now)
     {
-        var (certificate, key) = (PathOf(Authority, "crt"), PathOf(Authority, "key"));
+        var certificate = PathOf(Authority, "crt");
+        var key = PathOf(Authority, "key");
         try
         {
             var authority = X509Certificate2.CreateFromPemFile(certificate, key);

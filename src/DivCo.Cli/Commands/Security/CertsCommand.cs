@@ -26,7 +26,8 @@ internal static class CertsCommand
         using var api = authority.IssueApi(hosts, now, life);
         folder.Write("silo", silo);
         folder.Write("api", api);
-        var (ca, until) = (folder.PathOf("ca", "crt"), silo.NotAfter.ToUniversalTime().ToString("u"));
+        var ca = folder.PathOf("ca", "crt");
+        var until = silo.NotAfter.ToUniversalTime().ToString("u");
         var origin = isNew
             ? $"created a new authority: {ca} (keep its private key off the servers)"
             : $"used the existing authority: {ca}";
@@ -48,7 +49,8 @@ internal static class CertsCommand
     /// <summary>Writes a new authority and its certificates, for the servers of one job.</summary>
     public static void CreateForJob(string path)
     {
-        var (now, folder) = (TimeProvider.System.GetUtcNow(), new CertificateFolder(path));
+        var now = TimeProvider.System.GetUtcNow();
+        var folder = new CertificateFolder(path);
         using var authority = CertificateAuthority.Create(now, _authorityLife);
         using var silo = authority.IssueSilo([], now, _authorityLife);
         folder.Write("ca", authority.Certificate);

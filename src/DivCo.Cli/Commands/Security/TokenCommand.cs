@@ -11,11 +11,9 @@ internal static class TokenCommand
 {
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (name, role, file) = (
-            arguments.GetRequiredValue(Arguments.TokenName),
-            arguments.GetValue(Arguments.Role),
-            arguments.GetRequiredValue(Arguments.TokenFile)
-        );
+        var name = arguments.GetRequiredValue(Arguments.TokenName);
+        var role = arguments.GetValue(Arguments.Role);
+        var file = arguments.GetRequiredValue(Arguments.TokenFile);
         var known = File.Exists(file) ? await File.ReadAllTextAsync(file, cancel) : "";
         if ($"\n{known}".Contains($"\n{name} ", StringComparison.Ordinal))
         {

@@ -70,7 +70,8 @@ internal static class EvaluateCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var (against, isReal) = (arguments.GetValue(Against) ?? Test, arguments.GetValue(Real));
+        var against = arguments.GetValue(Against) ?? Test;
+        var isReal = arguments.GetValue(Real);
         if (isReal && against != Test)
         {
             throw new CommandException(
@@ -180,7 +181,8 @@ internal static class EvaluateCommand
     )
     {
         settings = settings with { Metrics = [.. settings.Metrics.Except(_distanceParts)] };
-        var (checkpoint, sizes) = (inference.Checkpoint, inference.Checkpoint.Config.Model);
+        var checkpoint = inference.Checkpoint;
+        var sizes = inference.Checkpoint.Config.Model;
         var rows = sizes.CountRowsPerCall(Evaluator.Rows);
         var runner = inference.FitIntoMemory(
             (long)rows * sizes.ImageSize.Pixels,

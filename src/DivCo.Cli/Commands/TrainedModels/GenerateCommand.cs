@@ -116,7 +116,8 @@ internal static class GenerateCommand
         }
 
         // 1. Load the model, and choose the conditions and the latents.
-        var (checkpoint, config) = (inference.Checkpoint, inference.Checkpoint.Config);
+        var checkpoint = inference.Checkpoint;
+        var config = inference.Checkpoint.Config;
         CheckInputOptions(arguments, config);
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
         var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference) : null;
@@ -132,7 +133,8 @@ internal static class GenerateCommand
         var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
 
         // 2. Check that the largest image fits into memory.
-        var (size, scales) = (generator.ImageSize, !generator.TakesAnySize || arguments.GetValue(Size) == "model");
+        var size = generator.ImageSize;
+        var scales = !generator.TakesAnySize || arguments.GetValue(Size) == "model";
         var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
             ?? [];
         var runner =
@@ -284,7 +286,8 @@ internal static class GenerateCommand
         List<ImageCondition> conditions
     )
     {
-        var (file, style) = (arguments.GetValue(Latents), arguments.GetValue(Style));
+        var file = arguments.GetValue(Latents);
+        var style = arguments.GetValue(Style);
         try
         {
             if (style is not null)

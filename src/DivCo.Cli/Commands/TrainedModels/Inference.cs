@@ -5,7 +5,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Commands;
-using DivCo.Cluster.Options;
+using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
@@ -134,7 +134,8 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
 
     private static Action<string, double> CreateProgress(Terminal terminal)
     {
-        var (clock, last) = (Stopwatch.StartNew(), "");
+        var clock = Stopwatch.StartNew();
+        var last = "";
         return (activity, share) =>
         {
             if (clock.Elapsed >= _progressInterval && $"{activity}: {(int)(share * 100)} %" is var line && line != last)

@@ -199,7 +199,8 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
     {
         var isSecond = arguments.GetValue(From) == "B" || Data is [{ Name: "b" or "target" }];
         var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference);
-        var (width, height) = ((int)Data[0].Shape[2], (int)Data[0].Shape[1]);
+        var width = (int)Data[0].Shape[2];
+        var height = (int)Data[0].Shape[1];
         if (inputs.Images.Count(image => image.Size is { } own && own != (width, height)) is > 0 and var others)
         {
             terminal.WriteRemark(

@@ -1,6 +1,8 @@
 using DivCo.Cluster.Commands;
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -50,7 +52,8 @@ internal sealed class SweepAdmission(
 
         try
         {
-            var (began, places) = (time.GetTimestamp(), new DatasetPlaces(options.GetSweepFolder(id)));
+            var began = time.GetTimestamp();
+            var places = new DatasetPlaces(options.GetSweepFolder(id));
             var mustFinish = existing is null && await HasSucceeded(id);
             if (await CheckDataWhereItIs(id, spec, mustFinish) is { } fault)
             {
@@ -158,7 +161,8 @@ internal sealed class SweepAdmission(
     )
     {
         var folder = options.GetSweepFolder(id);
-        var (record, moved) = (new DatasetRecord(folder, options.DataRoot), new DatasetPlaces(folder).FindMoved(spec));
+        var record = new DatasetRecord(folder, options.DataRoot);
+        var moved = new DatasetPlaces(folder).FindMoved(spec);
         var sets = SweepDatasets.ListSources(spec, options.DataRoot);
         var limit = mustFinish ? _comparisonTimeout : _checkTimeout;
         using var timeout = new CancellationTokenSource();

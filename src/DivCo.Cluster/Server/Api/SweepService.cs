@@ -83,7 +83,9 @@ internal sealed class SweepService(
         ServerCallContext context
     )
     {
-        var (id, seen, isFirst) = (RequireValidId(request.Id), request.AfterRevision, true);
+        var id = RequireValidId(request.Id);
+        var seen = request.AfterRevision;
+        var isFirst = true;
         return Follow(context, async () =>
         {
             var sweep = await GetCoordinator(id)
@@ -98,7 +100,8 @@ internal sealed class SweepService(
             // Test for a different revision, not a larger one: after records were lost and rebuilt, revisions can be lower than before.
             if (sweep.Status.Revision != seen || ended)
             {
-                (seen, isFirst) = (sweep.Status.Revision, false);
+                seen = sweep.Status.Revision;
+                isFirst = false;
                 await responseStream.WriteAsync(sweep, context.CancellationToken);
             }
 
@@ -176,7 +179,10 @@ internal sealed class SweepService(
 
         var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        if (spec is not null) { await _sources.SetOrigin(sweep.Id, spec); }
+        if (spec is not null)
+        {
+            await _sources.SetOrigin(sweep.Id, spec);
+        }
 
         var (known, _) = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);

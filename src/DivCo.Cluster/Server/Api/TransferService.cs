@@ -30,7 +30,8 @@ internal sealed class TransferService(
     {
         var cancel = context.CancellationToken;
         var header = await FileTransfer.Next(requestStream, _firstTimeout, cancel);
-        var (name, shown) = (header.Sha256 + Path.GetExtension(header.File), Violation.Shorten(header.File));
+        var name = header.Sha256 + Path.GetExtension(header.File);
+        var shown = Violation.Shorten(header.File);
         if (!UploadFolder.IsName(name) || header.Size == 0)
         {
             throw ApiErrors.Refused($"'{shown}' needs a size, a SHA-256, and the ending .pt2, .pack or .images");
@@ -159,8 +160,10 @@ internal sealed class TransferService(
         CancellationToken cancel
     )
     {
-        var (ending, path) = (Path.GetExtension(name), uploads.PathOfPart(name, header.Size));
-        var (isPack, isList) = (ending == UploadedImages.PackEnding, ending == UploadedImages.Ending);
+        var ending = Path.GetExtension(name);
+        var path = uploads.PathOfPart(name, header.Size);
+        var isPack = ending == UploadedImages.PackEnding;
+        var isList = ending == UploadedImages.Ending;
         var most = ending switch
         {
             UploadedImages.PackEnding => options.UploadBytes,
@@ -223,28 +226,6 @@ internal sealed class TransferService(
                 $"the cluster has no room: {shortage}; delete sweeps that you no longer need (their uploads stay for {UploadFolder.LeastAge.TotalMinutes} minutes after they were last submitted)"
             );
         }
-    }
-}
-
-/// <summary>Removes unused uploads when the server starts, and then every hour.</summary>
-internal sealed class UploadCleanup(UploadFolder uploads, TimeProvider time, ILogger<UploadCleanup> log)
-    : BackgroundService
-{
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        using var timer = new PeriodicTimer(TimeSpan.FromHours(1), time);
-        do
-        {
-            try
-            {
-                await uploads.Collect(UploadFolder.UsualAge, stoppingToken);
-            }
-            catch (Exception e)
-                when (e is IOException or UnauthorizedAccessException or InvalidDataException or StoredFileException)
-            {
-                log.LogWarning("Unused uploads stay for now: {Message}", e.Message);
-            }
-        } while (await timer.WaitForNextTickAsync(stoppingToken));
     }
 }
 

@@ -1,7 +1,5 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
@@ -46,60 +44,4 @@ internal sealed record CertificateExpiry(string Name, string File, DateTimeOffse
         left < TimeSpan.FromDays(2)
             ? CountText.Format((long)Math.Ceiling(left.TotalHours), "hour")
             : CountText.Format((long)Math.Floor(left.TotalDays), "day");
-}
-
-/// <summary>All certificates that this server uses. Empty if the server uses no TLS.</summary>
-/// <param name="own">The certificates that this server shows to other servers and to clients. Null without TLS.</param>
-/// <param name="redis">Null if the records are in a folder.</param>
-internal sealed class CertificatesInUse(ServerCertificates? own, RedisSettings? redis, TimeProvider time)
-{
-    // Connections to Redis use the authority that was read at startup, so later changes of the file don't matter.
-    private readonly IReadOnlyList<CertificateExpiry> _redis = redis?.AuthorityFile is { } file ? ReadRedis(file) : [];
-
-    private IReadOnlyList<CertificateExpiry> ShownByRedis =>
-        redis?.Certificate is { } shown ? [CertificateExpiry.Create("redis", "of Redis", shown)] : [];
-
-    public IReadOnlyList<CertificateExpiry> List() => [.. own?.Expiries ?? [], .. ShownByRedis, .. _redis];
-
-    /// <summary>Returns the certificates that expire soon, each as a message for the user.</summary>
-    public IReadOnlyList<(LogLevel Urgency, string Reason)> FindExpiring() =>
-        [
-            .. List()
-                .Select(certificate => certificate.Check(time.GetUtcNow()))
-                .Where(check => check.Urgency != LogLevel.None),
-        ];
-
-    /// <summary>Returns only the authority that expires last, because the file may also contain the old authority that it replaced.</summary>
-    /// <exception cref="CryptographicException">The file contains no certificate.</exception>
-    private static IReadOnlyList<CertificateExpiry> ReadRedis(string path)
-    {
-        var authorities = new X509Certificate2Collection();
-        authorities.ImportFromPemFile(path);
-        return
-        [
-            .. authorities
-                .Select(authority => CertificateExpiry.Create("redis_authority", path, authority))
-                .OrderByDescending(authority => authority.Until)
-                .Take(1),
-        ];
-    }
-}
-
-/// <summary>A background service that logs once a day which certificates expire soon.</summary>
-internal sealed class CertificateWatch(CertificatesInUse certificates, TimeProvider time, ILogger<CertificateWatch> log)
-    : BackgroundService
-{
-    private static readonly TimeSpan _period = TimeSpan.FromDays(1);
-
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        using var timer = new PeriodicTimer(_period, time);
-        do
-        {
-            foreach (var (urgency, reason) in certificates.FindExpiring())
-            {
-                log.Log(urgency, "{Reason}", reason);
-            }
-        } while (await timer.WaitForNextTickAsync(stoppingToken));
-    }
 }

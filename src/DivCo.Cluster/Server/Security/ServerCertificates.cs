@@ -24,14 +24,14 @@ internal sealed class ServerCertificates : IDisposable
     private byte[] _content;
     private long _lastRead;
 
-    private ServerCertificates(TlsFiles files, TimeProvider time, byte[] content) =>
-        (_files, _time, _content, _lastRead, _set) = (
-            files,
-            time,
-            content,
-            time.GetTimestamp(),
-            CertificateSet.Read(files, time.GetUtcNow())
-        );
+    private ServerCertificates(TlsFiles files, TimeProvider time, byte[] content)
+    {
+        _files = files;
+        _time = time;
+        _content = content;
+        _lastRead = time.GetTimestamp();
+        _set = CertificateSet.Read(files, time.GetUtcNow());
+    }
 
     /// <summary>Log for messages about replaced files.</summary>
     public ILogger Log { get; set; } = NullLogger.Instance;

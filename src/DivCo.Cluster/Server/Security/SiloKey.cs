@@ -33,10 +33,8 @@ internal static class SiloKey
         Func<ConnectionContext, byte[], CancellationToken, Task<bool>> prove
     )
     {
-        var (secret, log) = (
-            Encoding.UTF8.GetBytes(key.Token),
-            builder.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("DivCo.Cluster.Key")
-        );
+        var secret = Encoding.UTF8.GetBytes(key.Token);
+        var log = builder.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("DivCo.Cluster.Key");
         builder.Use(next =>
             async context =>
             {

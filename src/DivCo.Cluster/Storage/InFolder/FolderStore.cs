@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Storage;
@@ -180,42 +179,4 @@ internal sealed class FolderStore : IRecordStore
 
     private static long ParseNumber(string digits) =>
         long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : 0;
-}
-
-/// <summary>The records of a <see cref="FolderStore"/>, which this process or another one has opened.</summary>
-internal interface IRecordStore
-{
-    /// <inheritdoc cref="FolderStore.Read"/>
-    Task<FolderRecord> Read(RecordKey key);
-
-    /// <inheritdoc cref="FolderStore.TryWrite" path="/summary"/>
-    Task<bool> TryWrite(RecordKey key, long expected, byte[]? value);
-}
-
-/// <summary>Thrown if the data folder or a record can't be used. The message names the file and the reason.</summary>
-internal sealed class FolderStoreException(string message, Exception? inner = null) : IOException(message, inner);
-
-/// <summary>
-/// The current version of a record, or version 0 if the record was never written. The value is null if the record was never written, or was
-/// deleted.
-/// </summary>
-internal readonly record struct FolderRecord(long Version, byte[]? Value)
-{
-    public static readonly FolderRecord Absent = new(0, null);
-
-    /// <summary>Parses the value as JSON. Returns the result of <paramref name="create"/> if there is no value.</summary>
-    public T Parse<T>(RecordKey key, Func<T> create)
-    {
-        try
-        {
-            return Value is null ? create() : JsonSerializer.Deserialize<T>(Value, StateJson.Options)!;
-        }
-        catch (JsonException reason)
-        {
-            throw new FolderStoreException(
-                $"This release cannot read the record '{key}', version {Version}: {reason.Message}",
-                reason
-            );
-        }
-    }
 }

@@ -18,7 +18,8 @@ internal sealed class MachineCheck(
     private async Task Check(CancellationToken cancellation)
     {
         using var tick = new PeriodicTimer(TimeSpan.FromMilliseconds(250), time);
-        var (start, hasLoggedWait) = (time.GetTimestamp(), false);
+        var start = time.GetTimestamp();
+        var hasLoggedWait = false;
         var first = await table.ReadLiveMembers();
         do
         {

@@ -24,14 +24,6 @@ internal sealed class MembershipDocument
     }
 }
 
-/// <param name="Machine">The machine that the silo runs on. Null if it's unknown.</param>
-/// <param name="ChangedIn">The version of the table in which the row last changed.</param>
-internal sealed record MembershipRow(MembershipEntry Entry, Machine? Machine, int ChangedIn = 0)
-{
-    [JsonIgnore]
-    public string ETag => ChangedIn.ToString(CultureInfo.InvariantCulture);
-}
-
 /// <summary>
 /// File lock that makes silos join and leave one at a time. If two silos changed the membership table at the same moment, Orleans would wait for 2 to
 /// 4 s. The lock is only an optimization: a silo that can't get the lock within 5 s continues without it.

@@ -46,7 +46,8 @@ internal static class RedisCheck
     public static async Task<IReadOnlyList<string>> Run(RedisSettings settings, CancellationToken cancellation)
     {
         var options = settings.ToConfiguration();
-        (options.AbortOnConnectFail, options.AllowAdmin) = (true, true);
+        options.AbortOnConnectFail = true;
+        options.AllowAdmin = true;
         try
         {
             await using var redis = await ConnectionMultiplexer.ConnectAsync(options).WaitAsync(_timeout, cancellation);

@@ -1,5 +1,3 @@
-using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using Orleans.Providers;
 using Orleans.Runtime.Hosting;
@@ -80,93 +78,5 @@ internal sealed class RedisStateSerializer : IGrainStorageSerializer
         {
             throw new RedisException($"This release cannot read a stored {typeof(T).Name}: {reason.Message}", reason);
         }
-    }
-}
-
-/// <summary>Thrown if the Redis server can't be used. The message names the problem and the fix.</summary>
-internal sealed class RedisException(string message, Exception? inner = null, bool isTemporary = false)
-    : Exception(message, inner)
-{
-    /// <summary>True if Redis doesn't answer, so that a retry may succeed.</summary>
-    public bool IsTemporary => isTemporary;
-}
-
-/// <summary>Address and credentials of a Redis server.</summary>
-/// <param name="Endpoints">
-/// One or more host:port, separated by commas. StackExchange.Redis options such
-/// as ssl=true may follow. May contain a password, so treat it as a secret.
-/// </param>
-/// <param name="User">User name for Redis' access control lists (ACL). Null for the default user.</param>
-/// <param name="PasswordFile">
-/// File that contains only the password. Null if Redis needs no password, or if the endpoints contain the password.
-/// </param>
-/// <param name="AuthorityFile">PEM file of the authority that issued the server's TLS certificate. Null to trust the system's authorities.</param>
-internal sealed record RedisSettings(string Endpoints, string? User, string? PasswordFile, string? AuthorityFile)
-{
-    /// <summary>The certificate that Redis showed to the newest connection. Null before the first one, or without an authority file.</summary>
-    public X509Certificate2? Certificate { get; private set; }
-
-    /// <exception cref="RedisException">The endpoints or one of the files are invalid.</exception>
-    public ConfigurationOptions ToConfiguration()
-    {
-        try
-        {
-            var options = ConfigurationOptions.Parse(Endpoints);
-            options.ClientName = "divco-server";
-            options.User = User ?? options.User;
-            options.Password = PasswordFile is null
-                ? options.Password
-                : File.ReadAllText(PasswordFile).TrimEnd('\r', '\n');
-
-            // Don't give up if Redis is unreachable: calls fail until it answers, but the connection keeps retrying.
-            options.AbortOnConnectFail = false;
-            options.ConnectRetry = 1;
-            options.ConnectTimeout = 3000;
-            options.AsyncTimeout = 5000;
-            options.SyncTimeout = 5000;
-            options.KeepAlive = 5;
-            options.ReconnectRetryPolicy = new ExponentialRetry(250, 2000);
-            options.BacklogPolicy = BacklogPolicy.FailFast;
-            if (AuthorityFile is not null)
-            {
-                options.Ssl = true;
-                TrustOnly(options, AuthorityFile);
-            }
-
-            return options;
-        }
-        catch (Exception e)
-            when (e
-                    is ArgumentException
-                        or IOException
-                        or UnauthorizedAccessException
-                        or System.Security.Cryptography.CryptographicException
-            )
-        {
-            throw new RedisException($"--redis: {e.Message}", e);
-        }
-    }
-
-    private void TrustOnly(ConfigurationOptions options, string authorityFile)
-    {
-        var authorities = new X509Certificate2Collection();
-        authorities.ImportFromPemFile(authorityFile);
-        options.CertificateValidation += (_, certificate, _, errors) =>
-        {
-            if (
-                certificate is not X509Certificate2 leaf
-                || (errors & ~SslPolicyErrors.RemoteCertificateChainErrors) != 0
-            )
-            {
-                return false;
-            }
-
-            Certificate = X509CertificateLoader.LoadCertificate(leaf.RawData); // a copy, because the connection disposes its own
-            using var chain = new X509Chain();
-            chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-            chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-            chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-            return chain.Build(leaf);
-        };
     }
 }

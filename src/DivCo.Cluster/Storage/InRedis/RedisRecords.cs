@@ -1,5 +1,4 @@
 using Orleans.Persistence.Redis;
-using Orleans.Storage;
 using StackExchange.Redis;
 
 namespace DivCo.Cluster.Storage;
@@ -35,7 +34,8 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     /// <exception cref="RedisException">The records of the results folder are in another Redis server. Nothing was written.</exception>
     public async Task<string?> Open(bool isReadOnly)
     {
-        var (stored, marker) = (await ReadId(), RecordsIdentity.ReadMarker(results, cluster));
+        var stored = await ReadId();
+        var marker = RecordsIdentity.ReadMarker(results, cluster);
         if (marker?.Accepts(stored, Address) == false)
         {
             throw new RedisException(
@@ -95,28 +95,4 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     public ValueTask DisposeAsync() => _redis.DisposeAsync();
 
     private async Task<string?> ReadId() => await (await _redis.GetDatabase()).StringGetAsync(Key);
-}
-
-/// <summary>Orleans' Redis storage with an additional check: all calls fail while the cluster's records are lost.</summary>
-internal sealed class CheckedGrainStorage(IGrainStorage redis, RedisRecords records) : IGrainStorage
-{
-    public async Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
-    {
-        await redis.ReadStateAsync(stateName, grainId, grainState);
-
-        // Check after reading: if Redis was emptied before the read, the grain seems to have no stored state.
-        await records.EnsurePresent();
-    }
-
-    public async Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
-    {
-        await records.EnsurePresent();
-        await redis.WriteStateAsync(stateName, grainId, grainState);
-    }
-
-    public async Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
-    {
-        await records.EnsurePresent();
-        await redis.ClearStateAsync(stateName, grainId, grainState);
-    }
 }

@@ -168,7 +168,8 @@ internal sealed class SweepRecord(
     /// <exception cref="IOException">The decision can't be written, or the folder has changed since it was made.</exception>
     public async Task Write(CoordinatorState next)
     {
-        var (wasKnown, before) = (IsKnown, State);
+        var wasKnown = IsKnown;
+        var before = State;
         if (!next.IsDeleted)
         {
             next = next with { Identity = State.Identity ?? CreateRandomText() };

@@ -66,7 +66,8 @@ internal static class Confirmation
         }
 
         var (origin, place) = FindTrialToRepeat(state, confirm);
-        var (index, drawn) = (state.Trials.Count, origin.Parameters.Clone());
+        var index = state.Trials.Count;
+        var drawn = origin.Parameters.Clone();
         drawn.Fields["seed"] = TrialSearch.DeriveSeed($"seed={state.Spec!.Seed}\nrepeat={index}\n");
         return TrialSearch.CreateTrial(
             index,

@@ -1,4 +1,3 @@
-using System.Globalization;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 
@@ -52,7 +51,8 @@ internal sealed class TrialRanking
     public static IReadOnlyList<int> FindTied(CoordinatorState state, TrialRecord best)
     {
         var standings = ComputeStandings(state, Confirmation.RankSettings(state));
-        var (lead, metrics) = (standings[best.Index], TrialScores.MetricsOf(state.Spec!));
+        var lead = standings[best.Index];
+        var metrics = TrialScores.MetricsOf(state.Spec!);
         var isConfirmed = lead.Place != Standing.Unconfirmed;
         var rivals = standings
             .Values.Where(other => other.Step == lead.Step && (other.Place != Standing.Unconfirmed) == isConfirmed)
@@ -172,48 +172,4 @@ internal sealed class TrialRanking
 
         return standings;
     }
-}
-
-/// <summary>
-/// A trial's position in the ranking. If the sweep has one metric and doesn't use <c>confirm</c>, the position
-/// depends only on the trial's own values. So clients can read the ranking page by page while the sweep runs.
-/// </summary>
-/// <param name="Place">
-/// Rank of the trial's settings among all settings that were trained again with
-/// other seeds. <see cref="Unconfirmed"/> if this trial's settings weren't.
-/// </param>
-/// <param name="Step">Step of the trial's latest values, or <see cref="FinalStep"/>.</param>
-/// <param name="Score">The trial's score. Lower is better.</param>
-internal readonly record struct Standing(int Place, int Step, double Score, int Index) : IComparable<Standing>
-{
-    /// <summary>
-    /// Value of <see cref="Place"/> for settings that weren't trained again with other seeds. They rank below the settings that were.
-    /// </summary>
-    public const int Unconfirmed = int.MaxValue;
-
-    /// <summary>
-    /// Value of <see cref="Step"/> for final values. Trials with final values are compared
-    /// with each other, no matter at which step they ended. They rank above all others.
-    /// </summary>
-    public const int FinalStep = int.MaxValue;
-
-    /// <summary>Returns the position of a trial without a rank: after all ranked trials.</summary>
-    public static Standing Unranked(int index) => new(Unconfirmed, Step: -1, Score: 0, index);
-
-    public int CompareTo(Standing other) =>
-        (Place, -(long)Step, Score, Index).CompareTo((other.Place, -(long)other.Step, other.Score, other.Index));
-
-    /// <summary>Parses the output of <see cref="ToString"/>. Null if the text is something else.</summary>
-    public static Standing? Parse(string text) =>
-        text.Split('/') is [var place, var step, var score, var index]
-        && int.TryParse(place, NumberStyles.None, CultureInfo.InvariantCulture, out var first)
-        && int.TryParse(step, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var second)
-        && double.TryParse(score, NumberStyles.Float, CultureInfo.InvariantCulture, out var third)
-        && double.IsFinite(third)
-        && int.TryParse(index, NumberStyles.None, CultureInfo.InvariantCulture, out var last)
-            ? new Standing(first, second, third, last)
-            : null;
-
-    public override string ToString() =>
-        string.Create(CultureInfo.InvariantCulture, $"{Place}/{Step}/{Score:R}/{Index}");
 }

@@ -6,11 +6,6 @@ using DivCo.Training.Rules;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Values of the metrics that the sweep optimizes, at one checkpoint of a trial. They're in the order in which the spec lists the metrics.
-/// </summary>
-public sealed record StepValues(int Step, IReadOnlyList<double> Values);
-
-/// <summary>
 /// The scores by which the search and the stopping rules compare trials. Lower
 /// is better. Users see a different order, that of <see cref="TrialRanking"/>.
 /// </summary>

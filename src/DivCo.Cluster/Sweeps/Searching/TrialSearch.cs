@@ -56,7 +56,8 @@ internal static class TrialSearch
     /// <summary>Creates the next trial of the sweep. Returns null if none is left, or if other trials have to report results first.</summary>
     public static TrialRecord? DrawNext(CoordinatorState state)
     {
-        var (spec, index) = (state.Spec!, state.Trials.Count);
+        var spec = state.Spec!;
+        var index = state.Trials.Count;
         if (state.RequestedTrials.Count > 0)
         {
             return DrawRequested(state);
@@ -200,9 +201,11 @@ internal static class TrialSearch
     private static TrialRecord Propose(CoordinatorState state, int known)
     {
         // Don't count trials that users added. Otherwise, the search would skip grid points or random samples.
-        var (spec, index) = (state.Spec!, state.Trials.Count);
+        var spec = state.Spec!;
+        var index = state.Trials.Count;
         var place = index - CountAddedByUser(state.Trials);
-        var (method, pointCache) = (SearchMethods.Get(spec.Method), GetPointCache(spec));
+        var method = SearchMethods.Get(spec.Method);
+        var pointCache = GetPointCache(spec);
         var draws = new Draws(spec.Seed, place, "search");
         var results = method.Learns
             ? CollectResults(state, pointCache, known, draws) with
@@ -252,8 +255,12 @@ internal static class TrialSearch
 
         return new SearchResults(state.Spec!.Seed, state.Trials.Count, finished, running)
         {
-            Sign =
-                state.Spec switch { { Metrics.Count: > 0 } => 0, { Metric.Goal: SweepSpecRules.Maximize } => -1, _ => 1 },
+            Sign = state.Spec switch
+            {
+                { Metrics.Count: > 0 } => 0,
+                { Metric.Goal: SweepSpecRules.Maximize } => -1,
+                _ => 1,
+            },
         };
     }
 

@@ -17,7 +17,11 @@ internal sealed class TriedCombinations
     private readonly Cache _all;
     private readonly IReadOnlyList<TrialRecord> _trials;
 
-    private TriedCombinations(Cache all, IReadOnlyList<TrialRecord> trials) => (_all, _trials) = (all, trials);
+    private TriedCombinations(Cache all, IReadOnlyList<TrialRecord> trials)
+    {
+        _all = all;
+        _trials = trials;
+    }
 
     /// <summary>Number of untried combinations. Null if the search space has more combinations than a sweep may have trials.</summary>
     public int? UntriedCount => _all.Read(_trials, tried => (int?)(_all.Different - tried.Count));
@@ -116,7 +120,8 @@ internal sealed class TriedCombinations
             if (_count > trials.Count || (_count > 0 && !ReferenceEquals(trials[_count - 1].Parameters, _last)))
             {
                 _tried.Clear();
-                (_count, _first) = (0, 0);
+                _count = 0;
+                _first = 0;
             }
 
             for (; _count < trials.Count; _count++)

@@ -1,7 +1,5 @@
 using System.Globalization;
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Sweeps;
@@ -52,7 +50,8 @@ internal static class CollapseRule
     public static string? FindCollapse(CollapseWatch watch, string task)
     {
         var condition = task is Tasks.Paired or Tasks.Unpaired ? "input" : "class";
-        var (window, last) = (watch.Window, watch.Window[^1]);
+        var window = watch.Window;
+        var last = watch.Window[^1];
         if (last.NotFinite is { } broken)
         {
             return DescribeNotFinite(broken);
@@ -97,62 +96,4 @@ internal static class CollapseRule
         var isSmall = value is > 0 and < 0.001;
         return value?.ToString(isSmall ? "0.##e0" : "0.###", CultureInfo.InvariantCulture) ?? "unknown";
     }
-}
-
-/// <summary>The metrics of one checkpoint that show whether its trial has collapsed.</summary>
-/// <param name="Variance">Sample variance of the condition (class or input image) whose images vary the least. Null if the generator has no latents.</param>
-/// <param name="LossD">
-/// Loss of the discriminator, or the largest loss if there are several discriminators.
-/// At 0, the discriminator recognizes every image as real or generated.
-/// </param>
-/// <param name="Margin">See <see cref="ContrastMargin.Of"/>. Null if the trial has no contrastive term.</param>
-/// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
-public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
-{
-    internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
-    {
-        var metrics = checkpoint.Metrics;
-        if (trial.HasStep)
-        {
-            // A step's losses may have any meaning and scale, also those named loss_d and loss_contra.
-            return new CollapseMetrics(
-                checkpoint.Step,
-                Variance: null,
-                LossD: null,
-                Margin: null,
-                FindNotFinite(metrics)
-            );
-        }
-
-        var losses = metrics
-            .Where(metric => metric.Key.Split('_') is ["loss", "d", ..])
-            .Select(metric => metric.Value)
-            .ToList();
-        double? margin =
-            trial.HasNegatives && trial.Negatives > 0 && metrics.TryGetValue(MetricNames.LossContra, out var contrast)
-                ? ContrastMargin.Of(contrast, trial)
-                : null;
-        // Without latents, as in pix2pix, all images of one condition are the same, and that isn't a collapse.
-        var hasLatents = trial.Model is not { HasLatentDim: true, LatentDim: 0 };
-        return new CollapseMetrics(
-            checkpoint.Step,
-            hasLatents && metrics.TryGetValue(MetricNames.SampleVariance, out var variance) ? variance : null,
-            losses.Count == 0 ? null : losses.Max(),
-            margin,
-            FindNotFinite(metrics)
-        );
-    }
-
-    /// <summary>Returns the first loss or sample variance that isn't finite. Null if all are finite.</summary>
-    internal static string? FindNotFinite(IReadOnlyDictionary<string, double> metrics) =>
-        metrics
-            .Where(metric => !double.IsFinite(metric.Value) && IsMonitored(metric.Key))
-            .Select(metric => metric.Key)
-            .Order(StringComparer.Ordinal)
-            .FirstOrDefault();
-
-    // Only a loss or the sample variance shows a collapse. Other metrics may be NaN
-    // without harm, for example those of an evaluation that had nothing to compare.
-    private static bool IsMonitored(string metric) =>
-        metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || metric == MetricNames.SampleVariance;
 }

@@ -48,7 +48,8 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
     /// <summary>Returns a copy of a user's spec with the paths under which the sweep knows its images.</summary>
     public SweepSpec WithKnownPaths(SweepSpec spec)
     {
-        var (known, moved) = (spec.Clone(), FindMoved(spec));
+        var known = spec.Clone();
+        var moved = FindMoved(spec);
         DatasetFields.Replace(known, (_, path) => moved.GetValueOrDefault(path, path));
         return known;
     }
@@ -56,7 +57,8 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
     /// <summary>Saves the places that a user's spec gives for new or moved images.</summary>
     public void Save(SweepSpec spec)
     {
-        var (places, moved) = (_places.ToList(), FindMoved(spec));
+        var places = _places.ToList();
+        var moved = FindMoved(spec);
         foreach (var (_, path) in DatasetFields.PathsIn(spec))
         {
             var name = moved.GetValueOrDefault(path, path);

@@ -157,7 +157,7 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
                 ? $"{request.Path}\n{request.Kind}\n{request.Subfolders}\n{request.IsReversed}{request.Labels}"
                 : $"{request.Name}\n{request.ImageSize.Setting}\n{request.Channels}";
         var heldOut = request.HeldOut > 0 ? $"\n{request.HeldOut}" : "";
-return FileFor($"{settings}\n{request.Split}{heldOut}");
+        return FileFor($"{settings}\n{request.Split}{heldOut}");
     }
 
     private string PixelsFileOf(DatasetRequest request) => FileFor($"{request.Path}\n{PackKey.For(request)}");

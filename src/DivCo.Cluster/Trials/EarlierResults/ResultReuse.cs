@@ -357,12 +357,6 @@ internal sealed record TrainedTrial(
     IReadOnlySet<int> Pictures
 );
 
-/// <summary>Values that one of a sweep's rules needs from every trial.</summary>
-/// <param name="Rule">The rule as a sweep file names it.</param>
-/// <param name="Steps">The steps at which the rule decides, in order. Null for all steps at which a trial computes the metrics.</param>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record NeededValues(string Rule, IReadOnlyList<string> Metrics, IReadOnlyList<int>? Steps);
-
 /// <param name="Found">The results to reuse. Null if there are none.</param>
 /// <param name="Remark">Why the trial takes less than users would expect. Null if it doesn't.</param>
 internal sealed record ReuseDecision(Reusable? Found, string? Remark)
@@ -392,23 +386,4 @@ internal sealed record Reusable(
 {
     /// <summary>False if the earlier pictures may show other held-out rows.</summary>
     public bool TakesPictures { get; init; } = true;
-}
-
-/// <summary>Results of an earlier trial that were copied to the folder of the trial that reuses them.</summary>
-/// <param name="Checkpoints">The checkpoints, ordered by step, including those of which only the metrics are left.</param>
-/// <param name="Start">The state from which the new trial continues, if it isn't one of the new trial's own checkpoints. Otherwise null.</param>
-/// <param name="Reports">The lines of metrics.jsonl.</param>
-internal sealed record ReusedResults(
-    Reusable Found,
-    IReadOnlyList<CheckpointEntry> Checkpoints,
-    CheckpointEntry? Start,
-    IReadOnlyList<MetricsLine> Reports
-)
-{
-    public bool IsWhole => Found.IsWhole;
-
-    public string Reason =>
-        IsWhole
-            ? $"reused the results of {Found.From}: same settings, data and hardware class"
-            : $"continues from step {Found.Step} of {Found.From}: same settings, data and hardware class";
 }

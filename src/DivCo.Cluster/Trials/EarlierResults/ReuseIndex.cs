@@ -79,7 +79,8 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     public ReusedResults? CopyResults(TrialId id, TrialOrder order, Reusable found)
     {
         const uint epoch = 0; // marks the copies as borrowed, so that the trial doesn't take them for its own work after a crash
-        var (from, to) = (options.GetTrialFolders(found.From), options.GetTrialFolders(id));
+        var from = options.GetTrialFolders(found.From);
+        var to = options.GetTrialFolders(id);
         var claim = options.GetClaim(id.Sweep, order.Identity);
         var theirs = new CheckpointFolder(from.Checkpoints, time);
         var own = new CheckpointFolder(to.Checkpoints, time, claim);

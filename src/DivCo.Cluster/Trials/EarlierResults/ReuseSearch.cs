@@ -59,7 +59,8 @@ internal sealed class ReuseSearch(
                 return (false, null);
             }
 
-            (_searchedRun, _seen) = (_run, []);
+            _searchedRun = _run;
+            _seen = [];
             _withoutResults.Clear();
         }
 
@@ -70,7 +71,8 @@ internal sealed class ReuseSearch(
                 return (true, null);
             }
 
-            (_search, _searchedClass) = (Search(state, device), device?.HardwareClass);
+            _search = Search(state, device);
+            _searchedClass = device?.HardwareClass;
         }
 
         var (hasEnded, results) = await WaitForSearch();

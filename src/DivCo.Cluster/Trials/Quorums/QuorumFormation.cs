@@ -95,7 +95,8 @@ internal static class QuorumFormation
 
         // 5. Count only failures without progress in between. A trial that always fails at the
         // same update must end, but a trial that makes progress between failures may continue.
-        var (failures, forgotten) = (state.Failures, "");
+        var failures = state.Failures;
+        var forgotten = "";
         if (failures > 0 && source.Commit.Updates > previous?.Commit.Updates)
         {
             forgotten = $"; earlier failures no longer count ({failures}), because the trial has made progress since";

@@ -97,7 +97,8 @@ internal sealed class MetricsFile(string path)
         RandomAccess.SetLength(file, _end);
         var bytes = Encoding.UTF8.GetBytes(line.Write() + "\n");
         await RandomAccess.WriteAsync(file, bytes, _end);
-        (_end, _last) = (_end + bytes.Length, content);
+        _end = _end + bytes.Length;
+        _last = content;
     }
 
     /// <summary>
@@ -137,7 +138,8 @@ internal sealed class MetricsFile(string path)
     public void Close()
     {
         _file?.Dispose();
-        (_file, _isOwn) = (null, false);
+        _file = null;
+        _isOwn = false;
     }
 
     /// <summary>
@@ -147,7 +149,8 @@ internal sealed class MetricsFile(string path)
     /// </summary>
     private static void TruncateFile(SafeFileHandle file, int step)
     {
-        var (end, late) = (0L, new List<byte[]>());
+        var end = 0L;
+        var late = new List<byte[]>();
         foreach (var (begin, bytes) in step <= 0 ? [] : ReadLinesBackwards(file))
         {
             if (MetricsLine.Parse(bytes) is not { } line || line.Step > step)
@@ -180,7 +183,8 @@ internal sealed class MetricsFile(string path)
 
     private void Remember(SafeFileHandle file)
     {
-        (_end, _last) = (0, "");
+        _end = 0;
+        _last = "";
         foreach (var (begin, bytes) in ReadLinesBackwards(file).Take(1))
         {
             _end = begin + bytes.Length + 1;

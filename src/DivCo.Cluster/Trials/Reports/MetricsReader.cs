@@ -1,10 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
-using System.Text.Json;
-using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;
 
@@ -53,7 +49,8 @@ internal sealed class MetricsReader(string path, int afterStep)
         for (var isWhole = false; !isWhole; )
         {
             var read = await pipe.ReadAsync(cancellation);
-            (var rest, isWhole) = (read.Buffer, read.IsCompleted);
+            var rest = read.Buffer;
+            isWhole = read.IsCompleted;
             while (rest.PositionOf((byte)'\n') is { } feed)
             {
                 _last = rest.Slice(0, feed).ToArray();
@@ -81,7 +78,8 @@ internal sealed class MetricsReader(string path, int afterStep)
             var name in line.Metrics.Keys.Where(name => !_read.TryGetValue(name, out var step) || line.Step > step)
         )
         {
-            (isNew, _read[name]) = (true, line.Step);
+            isNew = true;
+            _read[name] = line.Step;
         }
 
         return isNew;
@@ -102,53 +100,5 @@ internal sealed class MetricsReader(string path, int afterStep)
         file.Position = _end - 1 - there.Length;
         return await file.ReadAtLeastAsync(there, there.Length, throwOnEndOfStream: false, cancellation) == there.Length
             && there.AsSpan().SequenceEqual(_last);
-    }
-}
-
-/// <summary>The two kinds of lines in metrics.jsonl.</summary>
-internal enum LineKind
-{
-    Losses,
-
-    /// <summary>Metrics of a checkpoint. They may come after the losses of later steps, and again when an evaluation adds to them.</summary>
-    Checkpoint,
-}
-
-/// <summary>A line of metrics.jsonl: the metrics that a trial reported at one step.</summary>
-internal sealed record MetricsLine(
-    string Trial,
-    int Step,
-    uint Epoch,
-    LineKind Kind,
-    IReadOnlyDictionary<string, double> Metrics
-)
-{
-    private static readonly JsonSerializerOptions _json = new(JsonSerializerDefaults.Web)
-    {
-        Converters =
-        {
-            new NonFiniteAsNullConverter(),
-            new JsonStringEnumConverter<LineKind>(JsonNamingPolicy.SnakeCaseLower),
-        },
-        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
-        TypeInfoResolver = UntrustedJson.WithoutNulls,
-    };
-
-    /// <summary>When the line was written. </summary>
-    public DateTimeOffset? At { get; init; }
-
-    public string Write() => JsonSerializer.Serialize(this, _json);
-
-    /// <summary>Parses a line. Null if the text is something else, such as the partial last line of a killed process.</summary>
-    public static MetricsLine? Parse(ReadOnlySpan<byte> line)
-    {
-        try
-        {
-            return UntrustedJson.Parse<MetricsLine>(line, _json);
-        }
-        catch (InvalidDataException)
-        {
-            return null;
-        }
     }
 }

@@ -42,7 +42,8 @@ internal static class TrialEvents
             }
         }
 
-        var (runs, workers) = (after.Quorum.Phase == QuorumPhase.Running, after.Quorum.Members.Count);
+        var runs = after.Quorum.Phase == QuorumPhase.Running;
+        var workers = after.Quorum.Members.Count;
         if (runs && (before.Quorum.Phase != QuorumPhase.Running || before.Quorum.Epoch != after.Quorum.Epoch))
         {
             var last = before
@@ -52,11 +53,7 @@ internal static class TrialEvents
                 ?.Workers
                 ?? 0;
             var change = workers > last ? "worker_joined" : "worker_lost";
-Add(last == 0 ? "started" : change,
-                step,
-                after.Quorum.Reason,
-                workers
-            );
+            Add(last == 0 ? "started" : change, step, after.Quorum.Reason, workers);
         }
 
         if (after.Phase.HasEnded() && !before.Phase.HasEnded())

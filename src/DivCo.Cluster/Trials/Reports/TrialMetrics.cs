@@ -68,7 +68,8 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     {
         await RequireClaim();
         await _file.TruncateAfter(0);
-        (_latest, _checkpoints) = (new LatestMetrics(), null);
+        _latest = new LatestMetrics();
+        _checkpoints = null;
         foreach (var line in lines)
         {
             await _file.Append(line with { Trial = $"{id}", At = line.At ?? time.GetUtcNow() });
@@ -91,7 +92,8 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 
         await RequireClaim();
         await _file.TruncateAfter((int)(source.Commit.Updates / updatesPerStep));
-        (_truncatedFor, _checkpoints) = (now.Epoch, null);
+        _truncatedFor = now.Epoch;
+        _checkpoints = null;
         _latest = await _file.ReadLatest();
         BumpRevision();
     }
@@ -160,7 +162,8 @@ internal sealed class LatestMetrics
         }
         else if (line.Step > MeanContrast.Step && _contrast.Count >= FewestReports)
         {
-            (MeanContrast, _contrast) = ((line.Step, _contrast.Sum / _contrast.Count), default);
+            MeanContrast = (line.Step, _contrast.Sum / _contrast.Count);
+            _contrast = default;
         }
 
         foreach (var (name, value) in line.Metrics)

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
@@ -447,7 +447,8 @@ internal sealed class DeviceTrial(
 
     private void StartFromSource(TrainingReplica replica)
     {
-        var (sweep, origin) = (options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep), Ticket.Trial.Origin);
+        var sweep = options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep);
+        var origin = Ticket.Trial.Origin;
         try
         {
             var folder = sweep.GetSource(origin);

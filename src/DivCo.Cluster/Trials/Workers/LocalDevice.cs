@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Storage;
+using DivCo.Cluster.Supervision;
 using DivCo.Protocol;
 using DivCo.Training.Torch;
 

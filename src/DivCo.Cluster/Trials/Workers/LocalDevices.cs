@@ -1,4 +1,5 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Training.Torch;
 

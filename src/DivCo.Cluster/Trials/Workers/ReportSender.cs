@@ -41,7 +41,12 @@ internal sealed class ReportSender : IDisposable
         ILogger log
     )
     {
-        (_trial, _trialId, _epoch, _output, _time, _log) = (trial, trialId, epoch, output, time, log);
+        _trial = trial;
+        _trialId = trialId;
+        _epoch = epoch;
+        _output = output;
+        _time = time;
+        _log = log;
         _pump = Task.WhenAll(Task.Run(SendLosses), Task.Run(SendCheckpoints));
     }
 

@@ -31,7 +31,8 @@ internal sealed class SimulatedCurve
     /// <param name="trialHash">Seed of the noise, so that it differs between trials.</param>
     public SimulatedCurve(TrialSpec trial, string trialHash)
     {
-        (_trial, _hash) = (trial, trialHash);
+        _trial = trial;
+        _hash = trialHash;
         _regret = Best - Score(Positive(trial.LambdaContra), Positive(trial.Tau), Positive(trial.Radius));
         var draws = new Draws(trial.Seed, 0, trialHash);
         _speed = trial.Steps / 9.0 * Exact.Exp(0.4 * draws.Normal(0));
@@ -82,13 +83,16 @@ internal sealed class SimulatedCurve
 
     private static double Score(double lambda, double tau, double radius)
     {
-        var (u, r) = (Log10(lambda), Log10(radius));
+        var u = Log10(lambda);
+        var r = Log10(radius);
         if (u > 0.7 && tau < 0.25)
         {
             return Collapsed;
         }
 
-        var (a, b, c) = ((u - Log10(tau / 0.45) - 0.3) / 0.2, (r + 1.4 - (0.4 * u)) / 0.35, (tau - 0.45) / 0.3);
+        var a = (u - Log10(tau / 0.45) - 0.3) / 0.2;
+        var b = (r + 1.4 - (0.4 * u)) / 0.35;
+        var c = (tau - 0.45) / 0.3;
         return 0.10
             + (0.25 * Exact.Exp(-((a * a) + (b * b) + (c * c)) / 2))
             + (0.08 * Exact.Exp(-((u * u) + ((r + 1.5) * (r + 1.5) / 2)) / 2));

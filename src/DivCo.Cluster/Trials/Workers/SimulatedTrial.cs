@@ -49,7 +49,8 @@ internal sealed class SimulatedTrial(
             _checkpoints.Verify(checkpoint.Name, Ticket.TrialHash);
         }
 
-        (_step, _isCheckpoint) = ((int)(source.Commit.Updates / _updatesPerStep), source.Checkpoint is not null);
+        _step = (int)(source.Commit.Updates / _updatesPerStep);
+        _isCheckpoint = source.Checkpoint is not null;
         Held = source.Commit with { Sha256 = ComputeSha256() };
         return new DeviceExit(QuorumExit.Received, Held, $"ready to train from {source}");
     }
@@ -61,7 +62,9 @@ internal sealed class SimulatedTrial(
         CancellationToken abort
     )
     {
-        var (trial, isFirst, stopped) = (Ticket.Trial, communicator.Rank == 0, false);
+        var trial = Ticket.Trial;
+        var isFirst = communicator.Rank == 0;
+        var stopped = false;
         if (isFirst && _step > 0)
         {
             reports.Resend(
@@ -78,7 +81,8 @@ internal sealed class SimulatedTrial(
             Write(reports, abort);
         }
 
-        var (began, first) = (Time.GetTimestamp(), _step);
+        var began = Time.GetTimestamp();
+        var first = _step;
         while (_step < end && !stopped)
         {
             Output.WaitUntilOpen(abort);
@@ -88,7 +92,8 @@ internal sealed class SimulatedTrial(
             );
             Wait(began, simulation.Step * (next - first), stopRequested, abort);
             stopped = VoteToStop(communicator, stopRequested());
-            (_step, _isCheckpoint) = (next, false);
+            _step = next;
+            _isCheckpoint = false;
             if (isFirst && (stopped || next == end || next % trial.ReportEvery == 0))
             {
                 reports.EnqueueStep(new StepReport(next, _curve.Losses(next)));

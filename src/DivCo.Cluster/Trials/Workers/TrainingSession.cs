@@ -80,7 +80,9 @@ internal sealed class TrainingSession : IDisposable
 
     public TrainingSession(Device device, Func<WorkerTicket, WorkerTrial> open, ILogger<TrainingSession> log)
     {
-        (_device, _open, _log) = (device, open, log);
+        _device = device;
+        _open = open;
+        _log = log;
         _participant = new QuorumParticipant(device.Id, device.Incarnation);
         _free.SetResult();
         _thread = new Thread(RunDeviceThread) { Name = device.Id, IsBackground = true };
@@ -262,8 +264,10 @@ internal sealed class TrainingSession : IDisposable
             }
         }
 
-        (_trial, _preload) = (_open(ticket), new CancellationTokenSource());
-        var (trial, cancel) = (_trial, _preload.Token);
+        _trial = _open(ticket);
+        _preload = new CancellationTokenSource();
+        var trial = _trial;
+        var cancel = _preload.Token;
         _watch = _busyFor is null ? null : _watch; // the thread may hang in the work of the trial before
         _actions.Add((trial, () => trial.Preload(cancel)));
         _free = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -354,8 +358,11 @@ internal sealed class TrainingSession : IDisposable
             return;
         }
 
-        var (trial, free, mustSave) = (_trial!, _free, _mustSave);
-        (_trial, _mustSave) = (null, false);
+        var trial = _trial!;
+        var free = _free;
+        var mustSave = _mustSave;
+        _trial = null;
+        _mustSave = false;
         _sharedState?.Dispose();
         _sharedState = null;
         _actions.Add((trial, Free));
@@ -385,7 +392,9 @@ internal sealed class TrainingSession : IDisposable
             case QuorumAction.Load or QuorumAction.Receive or QuorumAction.Train:
                 _abort = new CancellationTokenSource();
                 _stopRequested = false;
-                var (trial, assignment, abort) = (_trial!, _participant.Assignment!, _abort.Token);
+                var trial = _trial!;
+                var assignment = _participant.Assignment!;
+                var abort = _abort.Token;
                 _actions.Add((trial, () => RunAction(action, trial, assignment, abort)));
                 break;
         }

@@ -29,11 +29,13 @@ internal static class BicubicResize
             return image.Window(part);
         }
 
-        var (across, down) = (Kernel(part.Width, size.Width), Kernel(part.Height, size.Height));
+        var across = Kernel(part.Width, size.Width);
+        var down = Kernel(part.Height, size.Height);
         if (image.Format.Type != PixelFormat.Bytes)
         {
             // Wider types aren't rounded between the two passes.
-            var (numbers, width) = (image.Window(part).ToNumbers(), size.Width);
+            var numbers = image.Window(part).ToNumbers();
+            var width = size.Width;
             var rows = Pixels
                 .Create(new(part.Height, width), new(image.Channels, PixelFormat.Floats), i =>
                     Blend(numbers.AsSpan(i / width * part.Width), stride: 1, across[i % width])
@@ -71,7 +73,8 @@ internal static class BicubicResize
     /// <summary>Divides by the sum of the rounded weights, so that a flat image stays flat at any precision.</summary>
     private static double Blend(ReadOnlySpan<float> numbers, int stride, (int First, int[] Weights) taps)
     {
-        var (sum, total) = (0.0, 0L);
+        var sum = 0.0;
+        var total = 0L;
         for (var j = 0; j < taps.Weights.Length; j++)
         {
             sum += (double)numbers[(taps.First + j) * stride] * taps.Weights[j];
@@ -110,7 +113,8 @@ internal static class BicubicResize
 
             for (var x = 0; x < kernel.Length; x++)
             {
-                var (sum, weights) = (new Vector<int>(Half), kernel[x].Weights);
+                var sum = new Vector<int>(Half);
+                var weights = kernel[x].Weights;
                 var taps = columns.Slice(kernel[x].First, weights.Length);
                 for (var j = 0; j < weights.Length; j++)
                 {

@@ -14,6 +14,9 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 {
     private const int MostFiles = 50;
 
+    /// <summary>Number of training images of each class or domain. Empty for a pack.</summary>
+    public IReadOnlyList<int> Parts { get; private init; } = [];
+
     /// <summary>The table that labels the images. Null if there is none.</summary>
     public LabelSource? Labels { get; private init; }
 
@@ -111,11 +114,13 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
                 : parts.Sum(part => part.Files.Count);
         return new FolderGuess(request.Kind!.Value, request.Subfolders, images, CountTest(root, request))
         {
+            Parts = [.. parts.Select(part => part.Files.Count)],
             Scales = PairScales.Find(parts[0].Files),
         };
     }
 
-    private static int CountTest(FolderTree root, DatasetRequest request) => FolderLayout.Find(root, request with { Split = Split.Test })?.Files.Count() ?? 0;
+    private static int CountTest(FolderTree root, DatasetRequest request) =>
+        FolderLayout.Find(root, request with { Split = Split.Test })?.Files.Count() ?? 0;
 
     /// <param name="domains">The guess if the folders A and B were two domains. Null if there are no such folders.</param>
     private static bool ArePairs(FolderLayout layout, FolderGuess? domains)

@@ -188,7 +188,9 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
                 .OrderBy(folder => folder.Name, ClassName.Order)
                 .Select(folder => CreatePart(folder.Name, folder)),
         ];
-        return classes.Count == 0 && split.Images.Count > 0 ? [CreatePart(root.Name, split, [.. split.Images])] : classes;
+        return classes.Count == 0 && split.Images.Count > 0
+            ? [CreatePart(root.Name, split, [.. split.Images])]
+            : classes;
     }
 
     /// <summary>Includes folders that can't be read, so that they are refused instead of skipped.</summary>
@@ -200,7 +202,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     /// <summary>Pairs the files that have the same name in both folders. Their extensions may differ.</summary>
     private FolderPart Match(FolderTree a, FolderTree b)
     {
-        var (inputs, targets) = (ImagesByName(a), ImagesByName(b));
+        var inputs = ImagesByName(a);
+        var targets = ImagesByName(b);
         ImageFile[] pairs =
         [
             .. from input in inputs

@@ -28,7 +28,8 @@ internal sealed class FolderSource : CachedSource
     public FolderSource(FolderTree root, DatasetRequest request)
         : base(request)
     {
-        (_root, _layout) = (root, FolderLayout.Read(root, request));
+        _root = root;
+        _layout = FolderLayout.Read(root, request);
         _training = request.Split == Split.Train ? _layout : FindLayout(Split.Train) ?? _layout;
         _files = [.. _layout.Files];
         if (_files.Length > ImageLimits.MaxImages)
@@ -42,7 +43,8 @@ internal sealed class FolderSource : CachedSource
         var isPairs = kind == DatasetKind.ImagePairs;
         var scales = isPairs && _files[0].Target is not null ? PairScales.Find(_training.Parts[0].Files) : null;
         _form = ImageForm.For(request, crop: false, scales) with { IsSideBySide = isPairs && _files[0].Target is null };
-        var (names, table) = (_training.Parts.Select(part => part.Name).ToList(), _layout.Labels);
+        var names = _training.Parts.Select(part => part.Name).ToList();
+        var table = _layout.Labels;
         if (table is not null && _layout.Parts.Select(part => part.Name).Except(names).ToList() is [_, ..] strangers)
         {
             throw new DatasetException(
@@ -120,7 +122,8 @@ internal sealed class FolderSource : CachedSource
 
     public override Func<int, byte[]> Reopen(SourceFacts facts, PackIndex index)
     {
-        var (files, form) = (FindUsable(facts.Skipped), _form with { Crop = facts.Report!.Crop });
+        var files = FindUsable(facts.Skipped);
+        var form = _form with { Crop = facts.Report!.Crop };
         return number =>
             ImageScan.Read(files[number], form) switch
             {
@@ -152,7 +155,8 @@ internal sealed class FolderSource : CachedSource
                 ),
             ];
 
-        var (images, skipped) = (new List<ScannedImage>(_files.Length), new List<SkippedFile>());
+        var images = new List<ScannedImage>(_files.Length);
+        var skipped = new List<SkippedFile>();
         var perCore = form.Size is null ? 2 : 16; // images of their original size may be large
         foreach (var (number, result) in ImageScan.InParallel("reading images", _files.Length, perCore, Read).Index())
         {

@@ -49,12 +49,10 @@ internal static class ImageDecoder
         var png = PngReader.TryDecode(file, out var read)
             ? read
             : throw new InvalidDataException("is damaged or cut off");
-        var (samples, stored, plane, isWide) = (
-            png.Pixels,
-            png.SamplesPerPixel,
-            png.Width * png.Height,
-            png.BitDepth == 16
-        );
+        var samples = png.Pixels;
+        var stored = png.SamplesPerPixel;
+        var plane = png.Width * png.Height;
+        var isWide = png.BitDepth == 16;
         var blends = stored is 2 or 4 && !keepsAlpha;
         var format = new PixelFormat(blends ? stored - 1 : stored, isWide ? PixelFormat.Words : PixelFormat.Bytes);
         var white = format.Limits.High;
@@ -80,7 +78,8 @@ internal static class ImageDecoder
     public static Pixels Decode(byte[] file, ArrayPool<byte>? pool = null)
     {
         using var codec = Open(file);
-        var (width, height) = (codec.Info.Width, codec.Info.Height);
+        var width = codec.Info.Width;
+        var height = codec.Info.Height;
         var channels = codec.EncodedFormat switch
         {
             SKEncodedImageFormat.Png when file[PngColourType] is 0 or 4 => 1, // Skia reports some grey images as colour
@@ -106,9 +105,13 @@ internal static class ImageDecoder
     public static (int Width, int Height)? SizeOf(string path)
     {
         using var codec = SKCodec.Create(path);
-        if (codec is null) { return null; }
+        if (codec is null)
+        {
+            return null;
+        }
 
-return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
+        return IsRotated(codec.EncodedOrigin)
+            ? (codec.Info.Height, codec.Info.Width)
             : (codec.Info.Width, codec.Info.Height);
     }
 
@@ -117,7 +120,9 @@ return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
     {
         using var data = SKData.CreateCopy(file);
         var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
-        var (format, width, height) = (codec.EncodedFormat, codec.Info.Width, codec.Info.Height);
+        var format = codec.EncodedFormat;
+        var width = codec.Info.Width;
+        var height = codec.Info.Height;
         var isKnown = format is SKEncodedImageFormat.Png or SKEncodedImageFormat.Jpeg or SKEncodedImageFormat.Webp;
         var fits =
             Math.Max(width, height) <= ImageLimits.MaxSide && (long)width * height is > 0 and <= ImageLimits.MaxPixels;
@@ -218,7 +223,8 @@ return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
 
     private static uint[] TurnUpright(ReadOnlySpan<uint> pixels, int width, int height, SKEncodedOrigin origin)
     {
-        var (lastColumn, lastRow) = (width - 1, width * (height - 1));
+        var lastColumn = width - 1;
+        var lastRow = width * (height - 1);
         var (first, across, along) = origin switch
         {
             SKEncodedOrigin.TopRight => (lastColumn, -1, width),
@@ -230,7 +236,8 @@ return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
             SKEncodedOrigin.LeftBottom => (lastColumn, width, -1),
             _ => (0, 1, width),
         };
-        var (upright, columns) = (new uint[pixels.Length], IsRotated(origin) ? height : width);
+        var upright = new uint[pixels.Length];
+        var columns = IsRotated(origin) ? height : width;
         for (var i = 0; i < upright.Length; i++)
         {
             var (y, x) = Math.DivRem(i, columns);
@@ -264,25 +271,4 @@ return IsRotated(codec.EncodedOrigin) ? (codec.Info.Height, codec.Info.Width)
             : (byte)(
                 ((level * alpha) + (byte.MaxValue * (byte.MaxValue - alpha)) + (byte.MaxValue / 2)) / byte.MaxValue
             );
-}
-
-/// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
-internal static class ImageLimits
-{
-    /// <summary>Most images or pairs in one split of a data set. The rows of their pack still have less than 2 GiB.</summary>
-    public const int MaxImages = 30_000_000;
-
-    public const int MaxFileBytes = 64 << 20;
-    public const int MaxSide = 16_384;
-    public const int MaxPixels = 64 << 20;
-    public const int MaxSampleBytes = 1 << 30;
-
-    /// <summary>
-    /// Unusable files are skipped if they are at most one in this many files. If there are more, the user has probably chosen the wrong folder, and
-    /// gets an error.
-    /// </summary>
-    public const int FilesPerSkipped = 10;
-
-    /// <summary>Maximum number of files that an error message names.</summary>
-    public const int NamedFiles = 5;
 }

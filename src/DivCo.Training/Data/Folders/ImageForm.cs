@@ -38,7 +38,8 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
         IReadOnlyList<PixelFormat>? packed = null
     )
     {
-        var (size, load) = (request.ImageSize, request.LoadSize ?? request.ImageSize);
+        var size = request.ImageSize;
+        var load = request.LoadSize ?? request.ImageSize;
         if (!load.Covers(size))
         {
             throw new DatasetException(
@@ -114,7 +115,8 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
             );
         }
 
-        var (format, width) = (Formats[part], IsSideBySide ? image.Width / 2 : image.Width);
+        var format = Formats[part];
+        var width = IsSideBySide ? image.Width / 2 : image.Width;
         var window = Enlarge(FindWindow(new ImageSize(image.Height, width).Divide(ScaleOf(part))), part);
         window.Offset(part * (image.Width - width), 0);
         var size = Size?.Multiply(ScaleOf(part)) ?? new(window.Height, window.Width);
@@ -162,7 +164,8 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
             {
                 Range = wanted?.Range ?? packed.Range,
             };
-        var (field, has) = ($"model.{prefix}channels", format.ModelChannels);
+        var field = $"model.{prefix}channels";
+        var has = format.ModelChannels;
         var problem = format switch
         {
             _ when wanted?.Labels is not null && wanted != format =>

@@ -43,7 +43,8 @@ internal static class ImageScan
             var bytes = ReadBytes(file.Path);
             failing = file.Target ?? file.Path;
             var targetBytes = file.Target is null ? null : ReadBytes(file.Target);
-            var (sha256, targetSha256) = (Digest.Of(bytes), targetBytes is null ? default : Digest.Of(targetBytes));
+            var sha256 = Digest.Of(bytes);
+            var targetSha256 = targetBytes is null ? default : Digest.Of(targetBytes);
             if (findKnown?.Invoke(sha256, targetSha256) is { } known)
             {
                 return known;
@@ -151,13 +152,6 @@ internal static class ImageScan
 /// <param name="Levels">The sample as its pack stores it.</param>
 /// <param name="Fault">The file that can't be used, with its whole path. Null if the sample can be used.</param>
 internal sealed record ScanResult(ScannedImage Image, byte[] Levels, SkippedFile? Fault = null);
-
-/// <summary>A file that can't be used, and the reason.</summary>
-/// <param name="Number">Position of its image or pair among all those of the split.</param>
-internal sealed record SkippedFile(int Number, string Name, string Fault)
-{
-    public override string ToString() => $"{Name} {Fault}";
-}
 
 /// <summary>The facts about one file, or the two files of a pair. The journal stores its bytes, so it must have no references.</summary>
 /// <param name="Sha256">SHA-256 of the file.</param>

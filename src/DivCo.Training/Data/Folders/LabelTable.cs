@@ -140,7 +140,8 @@ internal sealed class LabelTable
         }
 
         // pandas writes its index as a column without a heading.
-        (_header, Columns) = (header, [.. header.Where((heading, column) => column != files && heading.Length > 0)]);
+        _header = header;
+        Columns = [.. header.Where((heading, column) => column != files && heading.Length > 0)];
         foreach (var row in rows.Skip(hasHeader ? 1 : 0))
         {
             var path = Find(row[files].Replace('\\', '/')) is { } image ? Path.Combine(folder.Path, image) : null;

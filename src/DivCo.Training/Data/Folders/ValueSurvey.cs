@@ -133,7 +133,9 @@ public sealed record ValueSurvey(
         public static Measure Of(Pixels image, PixelFormat used)
         {
             // Many programs write an alpha channel that is opaque everywhere. It says nothing about the values.
-            var (numbers, plane, white) = (image.ToNumbers(), image.Size.Pixels, image.Format.Limits.High);
+            var numbers = image.ToNumbers();
+            var plane = image.Size.Pixels;
+            var white = image.Format.Limits.High;
             var mayHaveAlpha = image.Channels is 2 or 4 && image.Format.Type is PixelFormat.Bytes or PixelFormat.Words;
             var alpha = mayHaveAlpha ? numbers[^plane..] : [];
             var format = image.Format with
@@ -142,7 +144,9 @@ public sealed record ValueSurvey(
             };
             numbers = format.Channels == image.Channels ? numbers : numbers[..^plane];
 
-            var (values, flat, last) = (new HashSet<int>(), 0, -1);
+            var values = new HashSet<int>();
+            var flat = 0;
+            var last = -1;
             var mayHaveLabels =
                 format is { Channels: 1, Type: not PixelFormat.Floats } or { Channels: 3, ValueBytes: 1 };
             for (var i = 0; mayHaveLabels && i < plane && values.Count <= MostLabels; i++)

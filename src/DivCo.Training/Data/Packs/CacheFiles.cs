@@ -1,5 +1,3 @@
-using System.Text;
-using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Data.Folders;
 
@@ -50,47 +48,4 @@ internal sealed record CacheFiles(string Root, string Key)
             Deletion.Delete(new CachedPack(PathOfPack(sha256), HasSource: true));
         }
     }
-}
-
-/// <summary>The link from a source to its pack. Its file has the SHA-256 of the JSON, and then the JSON.</summary>
-/// <param name="Pack">SHA-256 of the pack's index, which is also the pack's name.</param>
-internal sealed record CacheEntry(string Title, string Fingerprint, string Pack, SourceFacts Facts)
-{
-    private static readonly JsonSerializerOptions _json = new() { TypeInfoResolver = UntrustedJson.WithoutNulls };
-
-    /// <summary>Reads an entry. Null if it's missing or damaged.</summary>
-    public static CacheEntry? Read(string path)
-    {
-        CacheEntry? entry = null;
-        CacheFolder.Try(() =>
-        {
-            if (File.ReadAllLines(path) is [var sha256, var json] && sha256 == $"{Digest.Of(json)}")
-            {
-                entry = UntrustedJson.Parse<CacheEntry>(Encoding.UTF8.GetBytes(json), _json);
-            }
-        });
-
-        // Machines may share the cache, and the pack's name becomes part of a path.
-        return entry is not null && UploadName.IsHash(entry.Pack) ? entry : null;
-    }
-
-    public void Write(string path)
-    {
-        var json = JsonSerializer.Serialize(this);
-        File.WriteAllLines(path, [$"{Digest.Of(json)}", json]);
-    }
-}
-
-/// <summary>The results of reading a source, other than its pack.</summary>
-/// <param name="Sha256">The data set's identity, <see cref="Dataset.Sha256"/>.</param>
-/// <param name="Witnesses">Some of the source's files. If one is gone, the pack may be the only copy of the images.</param>
-internal sealed record SourceFacts(string Sha256, IReadOnlyList<string> Witnesses)
-{
-    /// <summary>The identity with <c>dataset.direction: BtoA</c>. Null if the data set can't be reversed.</summary>
-    public string? ReversedSha256 { get; init; }
-
-    /// <summary>Null for a built-in data set.</summary>
-    public FolderReport? Report { get; init; }
-
-    public IReadOnlyList<SkippedFile> Skipped { get; init; } = [];
 }

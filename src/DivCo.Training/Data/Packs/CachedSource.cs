@@ -3,18 +3,6 @@ using DivCo.Protocol;
 
 namespace DivCo.Training.Data.Packs;
 
-/// <summary>Files with the images of one split of a data set. Creating a source finds the files, but doesn't read the images.</summary>
-internal interface IImageSource
-{
-    PackDescription Description { get; }
-
-    /// <summary>Text that changes whenever a file is added, removed or changed.</summary>
-    string Fingerprint { get; }
-
-    /// <exception cref="DatasetException">The images can't be used. The message says why and what to do.</exception>
-    PackedImages Open();
-}
-
 /// <summary>Images that are prepared once, into a pack in the cache. Later commands and processes map that pack.</summary>
 internal abstract class CachedSource(DatasetRequest request) : IImageSource
 {
@@ -74,7 +62,8 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
             files.Folder,
             UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
         );
-        var (progress, unchanged) = ("", Stopwatch.StartNew());
+        var progress = "";
+        var unchanged = Stopwatch.StartNew();
         while (true)
         {
             try
@@ -124,7 +113,8 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
         var index = writer.Finish(Description);
 
         // 3. Publish the pack. In this order, a crash never leaves a pack without an entry, which would count as data.
-        var (entry, pack) = (new CacheEntry(Title, Fingerprint, $"{index.Sha256}", facts), (Pack?)null);
+        var entry = new CacheEntry(Title, Fingerprint, $"{index.Sha256}", facts);
+        Pack? pack = null;
         writer.Try(() =>
         {
             files.DropPack(old);
@@ -145,10 +135,8 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     private void RequireRoom(CacheFiles files)
     {
         var written = new FileInfo(files.Unfinished) is { Exists: true } unfinished ? unfinished.Length : 0;
-        var (free, reserve) = (
-            new DriveInfo(files.Folder).AvailableFreeSpace + written,
-            DiskRoom.FindReserve(files.Folder)
-        );
+        var free = new DriveInfo(files.Folder).AvailableFreeSpace + written;
+        var reserve = DiskRoom.FindReserve(files.Folder);
         if (Bytes + reserve > free)
         {
             throw new IOException(
@@ -159,7 +147,8 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
 
     private string DescribeCost(CacheFiles files, string fault, Func<int, byte[]> read, int count)
     {
-        var (timed, clock) = (Math.Min(count, 8), Stopwatch.StartNew());
+        var timed = Math.Min(count, 8);
+        var clock = Stopwatch.StartNew();
         Enumerable.Range(0, timed).ToList().ForEach(sample => read(sample));
         return $"{files.Folder} can't take a pack of {CountText.FormatBytes(Bytes)} ({fault.TrimEnd('.')}), so every step decodes its images again, "
             + $"which limits a device to about {timed / clock.Elapsed.TotalSeconds:N0} images a second; set {CacheFolder.Variable} to a writable folder with enough room";

@@ -23,7 +23,8 @@ internal sealed class DataPack : IImageSource
     /// <exception cref="DatasetException">The pack is missing, damaged or not supported.</exception>
     public DataPack(string root, DatasetRequest request)
     {
-        var (isTest, isFolder) = (request.Split == Split.Test, Directory.Exists(root));
+        var isTest = request.Split == Split.Test;
+        var isFolder = Directory.Exists(root);
         var path = Path.Combine(root, isTest ? Test : Train);
         if (isTest && !File.Exists(path))
         {
@@ -35,7 +36,9 @@ internal sealed class DataPack : IImageSource
             };
         }
 
-        (_root, _request, _pack) = (root, request, Map(isFolder ? path : root));
+        _root = root;
+        _request = request;
+        _pack = Map(isFolder ? path : root);
         _training = isTest ? Map(Path.Combine(root, Train)).Index : _pack.Index;
         if (DescribeStreams(_training) != DescribeStreams(_pack.Index))
         {
@@ -45,7 +48,8 @@ internal sealed class DataPack : IImageSource
             );
         }
 
-        var (names, parts) = (_training.Description.ElementNames, _training.Description.Parts);
+        var names = _training.Description.ElementNames;
+        var parts = _training.Description.Parts;
         if (
             !names.SequenceEqual(Description.ElementNames)
             || _training.Description.Names.Count != Description.Names.Count
@@ -99,7 +103,8 @@ internal sealed class DataPack : IImageSource
     /// <exception cref="InvalidDataException">The sample is damaged.</exception>
     public static Pixels Read(Pack pack, int number, int part)
     {
-        var (row, description) = (pack.Index.Rows[number], pack.Index.Description);
+        var row = pack.Index.Rows[number];
+        var description = pack.Index.Description;
         var sample = new byte[description.BytesOf(row)];
         return pack.TryRead(row, sample) && description.Slice(sample, row, part) is var image && image.IsValid()
             ? image
@@ -120,7 +125,8 @@ internal sealed class DataPack : IImageSource
 
     public PackedImages Open()
     {
-        var (rows, sha256) = (_pack.Index.Rows, _pack.Index.Sha256);
+        var rows = _pack.Index.Rows;
+        var sha256 = _pack.Index.Sha256;
         var counts = rows.CountBy(row => Description.Vectors is null ? row.Label : 0).ToDictionary();
         var names = Description.Streams?.Select(stream => $"{stream}") ?? Description.Names;
         var named = names
@@ -159,9 +165,7 @@ internal sealed class DataPack : IImageSource
     /// <summary>Adds the test images, and the image files beside the packs, to the report on training images.</summary>
     public FolderReport AddOtherFiles(FolderReport report)
     {
-        var unread = Directory.Exists(_root)
-            ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count)
-            : 0;
+        var unread = Directory.Exists(_root) ? new FolderTree(_root).WithSubfolders().Sum(one => one.Images.Count) : 0;
         return report with
         {
             HeldBack = CountTest(_root),

@@ -48,7 +48,8 @@ internal sealed partial class Pack
         // an error instead. Before Linux 5.14 it can't do that, and only the file's length is checked.
         var view = _view.SafeMemoryMappedViewHandle;
         var inPage = row.Offset % Environment.SystemPageSize;
-        var (page, length) = (view.DangerousGetHandle() + (nint)(row.Offset - inPage), (nint)inPage + sample.Length);
+        var page = view.DangerousGetHandle() + (nint)(row.Offset - inPage);
+        var length = (nint)inPage + sample.Length;
         _ = Advise(page, length, WillNeed); // one request to the disk, for exactly these pages
         var isLoaded =
             Advise(page, length, PopulateRead) == 0

@@ -24,7 +24,7 @@ public static class PackKey
             ("input_format", Format(request.InputFormat)),
             ("subfolders", IfSet(request.Subfolders)),
             ("held_out", request.HeldOut > 0 ? ToJson(request.HeldOut) : null),
-("reversed", IfSet(request.IsReversed)),
+            ("reversed", IfSet(request.IsReversed)),
             ("labels", ToJson(request.Labels?.Table)),
             ("class_column", ToJson(request.Labels?.ClassColumn)),
             ("attributes", ToJson(request.Labels?.Attributes)),

@@ -17,7 +17,8 @@ internal sealed class PackWriter : IDisposable
     /// <param name="fault">Why nothing can be written. Null to try.</param>
     public PackWriter(CacheFiles files, string? oldPack, string? fault)
     {
-        (Files, Fault) = (files, fault);
+        Files = files;
+        Fault = fault;
         Try(() => _file = new(files.Unfinished, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, 1 << 16));
         foreach (var path in new[] { files.Unfinished, oldPack }.OfType<string>())
         {

@@ -52,7 +52,8 @@ internal sealed class FeatureCache(string folder)
         try
         {
             using var file = File.OpenRead(PathOf(key));
-            var (hash, values) = (new byte[SHA256.HashSizeInBytes], new T[length]);
+            var hash = new byte[SHA256.HashSizeInBytes];
+            var values = new T[length];
             var bytes = MemoryMarshal.AsBytes(values.AsSpan());
             file.ReadExactly(hash);
             file.ReadExactly(bytes);

@@ -6,12 +6,6 @@ using static TorchSharp.torch.nn;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 
-/// <summary>The values that the default metric keeps of an image.</summary>
-/// <param name="Features">Values that describe its look.</param>
-/// <param name="Layout">Values that describe where things are.</param>
-/// <param name="Thumbnail">[at most 3 channels, 16, 16].</param>
-internal sealed record ImageDescription(float[] Features, float[] Layout, float[] Thumbnail);
-
 /// <summary>The network of the default metric. It always runs on the CPU, so it takes none of a GPU's memory.</summary>
 /// <param name="data">The data set that has the images.</param>
 internal sealed class ImageDescriber(Dataset data, int channels, ImageSize size) : IDisposable

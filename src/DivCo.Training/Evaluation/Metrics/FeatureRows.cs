@@ -21,7 +21,9 @@ internal sealed class FeatureRows
             );
         }
 
-        (Values, Length, Count) = (values, length, values.Length / length);
+        Values = values;
+        Length = length;
+        Count = values.Length / length;
     }
 
     public ReadOnlyMemory<float> Values { get; }
@@ -89,7 +91,8 @@ internal static class RowProducts
     {
         using var scope = NewDisposeScope();
         var right = Matrix(columns, 0, columns.Count);
-        var (transposed, squares) = (right.t(), right.mul(right).sum(dim: 1).unsqueeze(0));
+        var transposed = right.t();
+        var squares = right.mul(right).sum(dim: 1).unsqueeze(0);
         ForBlocks(rows, columns.Count, Distances, runner ?? BatchRunner.Inline, take);
 
         // |x|^2 + |y|^2 - 2 x·y. The inputs are float32 and the sum is float64, so cancellation costs only a few float64 ulps of the squared norms.
@@ -116,7 +119,8 @@ internal static class RowProducts
         TakeRow take
     )
     {
-        var (size, row) = (Math.Clamp(BlockValues / columns, FewestRows, BlockRows), 0);
+        var size = Math.Clamp(BlockValues / columns, FewestRows, BlockRows);
+        var row = 0;
         foreach (var values in runner.Run("finding nearest neighbours", (rows.Count + size - 1) / size, Compute))
         {
             for (var start = 0; start < values.Length; start += columns)

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Training.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation.Metrics;
@@ -39,7 +38,8 @@ internal static class FrechetDistance
     public static double ComputeError(Gaussian real, Gaussian fitted, FeatureRows generated)
     {
         using var scope = NewDisposeScope();
-        var (cpu, size) = (ComputeDevice.Cpu, generated.Length);
+        var cpu = ComputeDevice.Cpu;
+        var size = generated.Length;
         var (root, product) = Multiply(real.Covariance, fitted.Covariance, size);
         var (values, vectors) = linalg.eigh(product);
 
@@ -74,31 +74,5 @@ internal static class FrechetDistance
         var (values, vectors) = linalg.eigh(ComputeDevice.Cpu.From<double>(covariance1, size, size));
         var root = vectors.mul(values.relu().sqrt()).mm(vectors.t());
         return (root, root.mm(ComputeDevice.Cpu.From<double>(covariance2, size, size)).mm(root));
-    }
-}
-
-/// <summary>A normal distribution of n dimensions.</summary>
-/// <param name="Mean">[n]</param>
-/// <param name="Covariance">[n, n], row-major; symmetric and positive semidefinite up to rounding.</param>
-internal sealed record Gaussian(double[] Mean, double[] Covariance)
-{
-    public bool IsFinite => Mean.All(double.IsFinite) && Covariance.All(double.IsFinite);
-
-    /// <summary>Computes the mean of the rows, and their covariance with divisor count - 1.</summary>
-    /// <exception cref="ArgumentException">There are fewer than two rows.</exception>
-    public static Gaussian Fit(FeatureRows rows)
-    {
-        if (rows.Count < 2)
-        {
-            throw new ArgumentException("expected at least two rows to compute a covariance, found one", nameof(rows));
-        }
-
-        using var scope = NewDisposeScope();
-        using var divisor = (rows.Count - 1).ToScalar();
-        var values = RowProducts.Matrix(rows, 0, rows.Count);
-        var mean = values.mean([0]);
-        var centred = values - mean;
-        var covariance = centred.t().mm(centred).div(divisor).contiguous();
-        return new Gaussian(ComputeDevice.Read<double>(mean), ComputeDevice.Read<double>(covariance));
     }
 }

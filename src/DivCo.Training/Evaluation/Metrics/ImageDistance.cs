@@ -43,7 +43,8 @@ internal static class ImageDistance
     public static Estimate MeasureRealism(ImageDescription[] generated, ImageDescription[] real)
     {
         var rows = JoinFeatures(generated);
-        var (fitted, reference) = (Gaussian.Fit(rows), Gaussian.Fit(JoinFeatures(real)));
+        var fitted = Gaussian.Fit(rows);
+        var reference = Gaussian.Fit(JoinFeatures(real));
         var distance = FrechetDistance.Compute(reference, fitted);
         var error = double.IsNaN(distance) ? distance : FrechetDistance.ComputeError(reference, fitted, rows);
 
@@ -125,7 +126,8 @@ internal static class ImageDistance
     private static Estimate CountSwaps(Tensor scores, float[][] conditions)
     {
         const double Rounding = 1e-9;
-        var (values, count) = (ComputeDevice.Read<double>(scores), conditions.Length);
+        var values = ComputeDevice.Read<double>(scores);
+        var count = conditions.Length;
         if (!Array.TrueForAll(values, double.IsFinite))
         {
             return new(double.NaN, double.NaN);

@@ -47,7 +47,8 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
         BatchRunner? runner = null
     )
     {
-        var (nearest, squared) = (new int[rows.Count], new double[rows.Count]);
+        var nearest = new int[rows.Count];
+        var squared = new double[rows.Count];
         RowProducts.SquaredDistances(rows, centres, runner, (row, distances) =>
         {
             var best = 0;
@@ -56,7 +57,8 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
                 best = distances[i] < distances[best] ? i : best;
             }
 
-            (nearest[row], squared[row]) = (best, distances[best]);
+            nearest[row] = best;
+            squared[row] = distances[best];
         });
         return (nearest, squared);
     }
@@ -83,7 +85,8 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
     /// </summary>
     private static FeatureRows Means(FeatureRows rows, int[] assignment, double[] squared, int clusters)
     {
-        var (sums, counts) = (new double[clusters * rows.Length], new int[clusters]);
+        var sums = new double[clusters * rows.Length];
+        var counts = new int[clusters];
         for (var row = 0; row < rows.Count; row++)
         {
             counts[assignment[row]]++;

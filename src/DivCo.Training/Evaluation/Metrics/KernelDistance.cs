@@ -22,10 +22,8 @@ internal static class KernelDistance
         var size = Math.Min(blockSize, samples);
         ArgumentOutOfRangeException.ThrowIfLessThan(size, 2, nameof(blockSize));
         var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
-        var (first, second) = (
-            RandomOrder.Shuffle(real.Count, stream, sample: 0),
-            RandomOrder.Shuffle(generated.Count, stream, sample: 1)
-        );
+        var first = RandomOrder.Shuffle(real.Count, stream, sample: 0);
+        var second = RandomOrder.Shuffle(generated.Count, stream, sample: 1);
         var blocks = Enumerable
             .Range(0, samples / size)
             .Select(block =>
@@ -60,47 +58,4 @@ internal static class KernelDistance
         });
         return sum;
     }
-}
-
-/// <summary>Random pairs of different images of a condition, for the mean perceptual distance.</summary>
-internal static class RandomPairs
-{
-    /// <summary>Draws each pair independently, so a pair can occur more than once.</summary>
-    /// <param name="images">Number of images, at least 2.</param>
-    public static (int One, int Other)[] Draw(int images, int pairs, ulong seed, int condition)
-    {
-        ArgumentOutOfRangeException.ThrowIfLessThan(images, 2);
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
-        var drawn = new (int, int)[pairs];
-        for (var i = 0; i < pairs; i++)
-        {
-            var one = RandomOrder.Below(images, stream, (uint)condition, (uint)(2 * i), time: 3);
-            var other = RandomOrder.Below(images - 1, stream, (uint)condition, (uint)((2 * i) + 1), time: 3);
-            drawn[i] = (one, other >= one ? other + 1 : other);
-        }
-
-        return drawn;
-    }
-}
-
-/// <summary>Random permutations and numbers that depend only on a Philox stream.</summary>
-internal static class RandomOrder
-{
-    /// <summary>Returns the numbers 0 to count - 1 in random order (Fisher-Yates shuffle).</summary>
-    /// <param name="time">Selects random numbers from the stream, together with <paramref name="sample"/>.</param>
-    public static int[] Shuffle(int count, PhiloxStream stream, uint sample, uint time = 0)
-    {
-        var order = Enumerable.Range(0, count).ToArray();
-        for (var last = count - 1; last > 0; last--)
-        {
-            var other = Below(last + 1, stream, sample, (uint)last, time);
-            (order[last], order[other]) = (order[other], order[last]);
-        }
-
-        return order;
-    }
-
-    /// <summary>Returns a random number in [0, bound). The bias is below 2^-20 for bounds up to 2^32.</summary>
-    public static int Below(int bound, PhiloxStream stream, uint sample, uint element, uint time = 0) =>
-        (int)(PhiloxStream.ToUniform(stream.Bits(time, sample, 0, element)) * bound);
 }

@@ -36,13 +36,16 @@ internal static class ModeCoverage
     public static int? GreyOf(ReadOnlySpan<float> image, int condition, Fills fills)
     {
         const double within = 0.4; // allowed mean error over the pixels of the shape; neighbouring greys are 0.46 apart
-        var (nearest, distance, filling) = (0, double.PositiveInfinity, new float[fills.ImageLength]);
+        var nearest = 0;
+        var distance = double.PositiveInfinity;
+        var filling = new float[fills.ImageLength];
         for (var grey = 0; grey < Fills.Greys; grey++)
         {
             fills.CopyFilling(condition, grey, filling);
             if (PixelDistance.MeanAbsolute(image, filling) is var found && found < distance)
             {
-                (nearest, distance) = (grey, found);
+                nearest = grey;
+                distance = found;
             }
         }
 

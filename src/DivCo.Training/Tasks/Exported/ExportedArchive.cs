@@ -1,5 +1,4 @@
 using System.IO.Compression;
-using System.Runtime.InteropServices;
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Data;
@@ -52,9 +51,17 @@ internal sealed class ExportedArchive
         if (model.Length != 1)
         {
             const string OldProgram = "serialized_exported_program.json";
-var isPickle = _entries.Keys.Any(name => name.EndsWith("data.pkl", StringComparison.Ordinal));
-var isOld = _entries.ContainsKey(OldProgram) || zip.Entries.Any(entry => entry.FullName == OldProgram);
-throw new ExportedNetworkException(model.Length switch { > 1 => $"it holds {model.Length} networks; save each to a separate file", _ when isPickle => $"it was written by torch.save or torch.jit.save, not by torch.export.save; {Remedy}", _ when isOld => $"it was exported by an older version of PyTorch; {Remedy}", _ => $"it is a ZIP archive without an exported network; {Remedy}" }
+            var isPickle = _entries.Keys.Any(name => name.EndsWith("data.pkl", StringComparison.Ordinal));
+            var isOld = _entries.ContainsKey(OldProgram) || zip.Entries.Any(entry => entry.FullName == OldProgram);
+            throw new ExportedNetworkException(
+                model.Length switch
+                {
+                    > 1 => $"it holds {model.Length} networks; save each to a separate file",
+                    _ when isPickle =>
+                        $"it was written by torch.save or torch.jit.save, not by torch.export.save; {Remedy}",
+                    _ when isOld => $"it was exported by an older version of PyTorch; {Remedy}",
+                    _ => $"it is a ZIP archive without an exported network; {Remedy}",
+                }
             );
         }
 
@@ -140,11 +147,9 @@ throw new ExportedNetworkException(model.Length switch { > 1 => $"it holds {mode
             );
         }
 
-        var (shape, strides, offset) = (
-            Fixed(stored.TensorMeta.Sizes, name),
-            Fixed(stored.TensorMeta.Strides, name),
-            Fixed([stored.TensorMeta.StorageOffset], name)[0]
-        );
+        var shape = Fixed(stored.TensorMeta.Sizes, name);
+        var strides = Fixed(stored.TensorMeta.Strides, name);
+        var offset = Fixed([stored.TensorMeta.StorageOffset], name)[0];
         var (type, bytes) = TypeOf(stored.TensorMeta.Dtype, name);
         if (!_entries.TryGetValue(folder + stored.PathName, out var storage))
         {
@@ -280,52 +285,4 @@ throw new ExportedNetworkException(model.Length switch { > 1 => $"it holds {mode
             );
         }
     }
-}
-
-/// <summary>A tensor in an archive.</summary>
-/// <param name="Pieces">The elements in row-major order, little-endian. Each enumeration reads them from the file.</param>
-/// <param name="IsTrained">True if the tensor requires gradients.</param>
-/// <param name="Location">File and offset of the data. Two tensors with the same location are the same tensor.</param>
-internal sealed record ExportedTensor(
-    ScalarType Type,
-    long[] Shape,
-    IEnumerable<ReadOnlyMemory<byte>> Pieces,
-    bool IsTrained,
-    string Location
-)
-{
-    private ReadOnlySpan<float> Floats => MemoryMarshal.Cast<byte, float>(Values);
-
-    /// <summary>All elements. They stay in memory, so this is only for tensors that aren't trained.</summary>
-    private byte[] Values => field ??= [.. Pieces.SelectMany(piece => piece.ToArray())];
-
-    /// <summary>Reads the elements of a float32 tensor. Each piece overwrites the previous one.</summary>
-    public IEnumerable<ReadOnlyMemory<float>> ReadFloats()
-    {
-        float[]? buffer = null;
-        foreach (var piece in Pieces)
-        {
-            buffer ??= new float[piece.Length / sizeof(float)];
-            piece.Span.CopyTo(MemoryMarshal.AsBytes(buffer.AsSpan()));
-            yield return buffer.AsMemory(0, piece.Length / sizeof(float));
-        }
-    }
-
-    /// <summary>Creates a new tensor with these values.</summary>
-    public Tensor ToTensor(ComputeDevice device) =>
-        Type == ScalarType.Float32 ? device.From(Floats, Shape) : device.From<long>(Numbers, Shape).to(Type);
-
-    /// <summary>Returns the values as float32. Integers are converted.</summary>
-    public float[] ToFloats() =>
-        Type == ScalarType.Float32 ? Floats.ToArray() : Array.ConvertAll(Numbers, number => (float)number);
-
-    private long[] Numbers =>
-        Type switch
-        {
-            ScalarType.Int64 => MemoryMarshal.Cast<byte, long>(Values).ToArray(),
-            ScalarType.Int32 => Array.ConvertAll(MemoryMarshal.Cast<byte, int>(Values).ToArray(), number =>
-                (long)number
-            ),
-            _ => Array.ConvertAll(Values, number => (long)number),
-        };
 }

@@ -98,7 +98,8 @@ internal sealed class ExportedNetwork
             buffers = [];
         var input = 0;
         _arguments = [.. specs.Select(spec => ArgumentOf(spec))];
-        (Parameters, Buffers) = (new TensorLayout(parameters), new TensorLayout(buffers));
+        Parameters = new TensorLayout(parameters);
+        Buffers = new TensorLayout(buffers);
         if (parameters.Count == 0 && !IsMetric)
         {
             found.Add(
@@ -251,7 +252,8 @@ internal sealed class ExportedNetwork
         Func<ExportedArchive, GraphVariant>? vary = null
     ) => Explain($"trial.model.{name}", file, () =>
         {
-            var (archive, faults) = (ExportedArchive.Read(file), new NetworkFaults());
+            var archive = ExportedArchive.Read(file);
+            var faults = new NetworkFaults();
             var network = new ExportedNetwork(
                 archive,
                 name,

@@ -25,7 +25,8 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
     /// <exception cref="ExportedNetworkException">No conversion fits. The message says what the network takes and what to do.</exception>
     public static InputForm Find(IReadOnlyList<long?[]> taken, (string Name, long[] Shape)[] given)
     {
-        var (shapes, sizes) = (taken.Select(shape => shape[1..]).ToArray(), given.Select(one => one.Shape).ToArray());
+        var shapes = taken.Select(shape => shape[1..]).ToArray();
+        var sizes = given.Select(one => one.Shape).ToArray();
         return InOrder(shapes, sizes)
             ?? Reversed(shapes, sizes)
             ?? Joined(shapes, sizes)
@@ -96,7 +97,8 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
             return null;
         }
 
-        var (first, second) = (Single([one[0], .. rest], one), Single([other[0], .. rest], other));
+        var first = Single([one[0], .. rest], one);
+        var second = Single([other[0], .. rest], other);
         if (first is null || second is null)
         {
             return null;
@@ -105,7 +107,8 @@ internal sealed record InputForm(Func<Tensor[], Tensor[]> Apply)
         var conditionFirst = one.Length == Image && other.Length == Image;
         return new InputForm(inputs =>
         {
-            var (before, behind) = (first(inputs[0]), second(inputs[1]));
+            var before = first(inputs[0]);
+            var behind = second(inputs[1]);
             return [conditionFirst ? cat([behind, before], 1) : cat([before, behind], 1)];
         })
         {

@@ -304,7 +304,8 @@ public static class NetworkCheck
     {
         for (var i = 0; i < outputs.Length; i++)
         {
-            var (output, shape) = (outputs[i], network.Outputs[i]);
+            var output = outputs[i];
+            var shape = network.Outputs[i];
             if (
                 output.shape[0] != rows
                 || output.shape.Length != shape.Length

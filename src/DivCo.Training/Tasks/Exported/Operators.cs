@@ -107,7 +107,8 @@ internal static class Operators
     /// <summary>Returns the nodes whose result the graph changes in place, directly or through a view.</summary>
     public static HashSet<Node> FindOverwritten(Graph graph)
     {
-        var (nodes, names) = (new HashSet<Node>(), new HashSet<string?>());
+        var nodes = new HashSet<Node>();
+        var names = new HashSet<string?>();
         foreach (var node in graph.Nodes.Reverse())
         {
             var results = node.Outputs.SelectMany(output => output.AsTensors ?? [output.AsTensor ?? new("")]);

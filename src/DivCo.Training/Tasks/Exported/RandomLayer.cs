@@ -187,7 +187,8 @@ internal sealed record RandomLayer(NoiseFormula? Noise, long[] Sizes, int Axis, 
             );
         }
 
-        var (noise, share) = (Operators.FindNoise(node.Operator), Operators.DroppedShare(node.Operator, node.Inputs));
+        var noise = Operators.FindNoise(node.Operator);
+        var share = Operators.DroppedShare(node.Operator, node.Inputs);
         var kept = node.Operator.Contains("alpha", StringComparison.Ordinal) || share >= 1 ? 1 : 1 / (1 - share);
         return new RandomLayer(
             noise,

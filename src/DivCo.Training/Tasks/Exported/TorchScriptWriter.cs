@@ -269,11 +269,13 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
             );
         }
 
-        var (draw, self) = (NewDraw(), Find("self"));
+        var draw = NewDraw();
+        var self = Find("self");
         var formula = Placeholder()
             .Replace(noise.Text, match =>
             {
-                var (name, otherwise) = (match.Groups[1].Value, match.Groups[2].Value);
+                var name = match.Groups[1].Value;
+                var otherwise = match.Groups[2].Value;
                 var value = name == "x" ? draw : Find(name) ?? Find(otherwise) ?? otherwise;
                 return value.Length > 0 ? value : throw new UnknownArgumentException($"no argument {Quote(name)}");
             });
@@ -378,10 +380,12 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
             throw Unknown(node);
         }
 
-        var (inner, originals) = (new Dictionary<string, string>(), new Dictionary<string, string>());
+        var inner = new Dictionary<string, string>();
+        var originals = new Dictionary<string, string>();
         for (var i = 0; i < graph.Inputs.Count; i++)
         {
-            var (outside, isTensor) = (_body.Value(node.Inputs[i + 2].Arg), graph.Inputs[i].AsTensor is not null);
+            var outside = _body.Value(node.Inputs[i + 2].Arg);
+            var isTensor = graph.Inputs[i].AsTensor is not null;
             inner.Add(
                 NameOf(graph.Inputs[i]),
                 _body.Assign(isTensor && !gradients ? $"torch.detach({outside})" : outside)
@@ -390,7 +394,9 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
         }
 
         var outer = (_isInner, _graph, _body.Names);
-        (_isInner, _graph, _body.Names) = (true, graph, inner);
+        _isInner = true;
+        _graph = graph;
+        _body.Names = inner;
         try
         {
             AddNodes();

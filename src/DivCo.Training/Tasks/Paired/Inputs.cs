@@ -51,7 +51,8 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
     public ShardImages Generate(int shard, ShardSums sums)
     {
         var (inputs, targets) = Copy(task.Latents.FirstOf(shard));
-        var (rows, codes) = (task.RowsOf(shard), task.DrawLatents(task.Latents, shard));
+        var rows = task.RowsOf(shard);
+        var codes = task.DrawLatents(task.Latents, shard);
         var encoded = networks.Encoder is not null && rows.HoldsQueries ? Encode(targets, shard, sums) : null;
         var conditions = rows.Expand(inputs);
         var images = networks.Generator.Forward(
@@ -70,7 +71,7 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
 
     private static ShardedSampler CreateSampler(TrainingConfig config, ImagePairs pairs)
     {
-        var step = config.Paired!.Architecture == PairedArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
+        var step = config.Model.Architecture == NetworkArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
         return step <= pairs.Count
             ? new ShardedSampler(config.Seed, pairs.Count, step)
             : throw new TrainingConfigException(

@@ -8,7 +8,8 @@ internal sealed class PairedNetworks
 {
     public PairedNetworks(GanTask task)
     {
-        var (model, isPix2Pix) = (task.Config.Model, task.Config.Paired!.Architecture == PairedArchitecture.Pix2Pix);
+        var model = task.Config.Model;
+        var isPix2Pix = task.Config.Model.Architecture == NetworkArchitecture.Pix2Pix;
         var judged = isPix2Pix ? model.InputChannels + model.Channels : model.Channels;
         Generator = new UNet(model);
         Encoder = isPix2Pix ? null : new ResNetEncoder(model);

@@ -23,7 +23,8 @@ internal sealed class ContentDiscriminator
     {
         while (Halved(side) >= LastKernel)
         {
-            (side, _halvings) = (Halved(side), _halvings + 1);
+            side = Halved(side);
+            _halvings = _halvings + 1;
         }
 
         Parameters = new TensorLayout([

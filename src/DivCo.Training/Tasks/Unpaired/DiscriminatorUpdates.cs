@@ -32,10 +32,8 @@ internal sealed class ContentDiscriminatorUpdate(
     public override ShardOutput Forward(int shard)
     {
         var (a, b) = contents(shard);
-        var (discriminator, parameters) = (
-            networks.ContentDiscriminator,
-            networks.ContentDiscriminatorParameters!.Leaves
-        );
+        var discriminator = networks.ContentDiscriminator;
+        var parameters = networks.ContentDiscriminatorParameters!.Leaves;
         var (ofB, ofA) = DiscriminatorLosses.Sum(
             both => [discriminator.Forward(parameters, both)],
             reals: b.detach(),
@@ -87,7 +85,9 @@ internal sealed class ImageDiscriminatorUpdate(
         using var latents = (fakes.shape[0] / reals.shape[0]).ToScalar();
         var (real, fake) = DiscriminatorLosses.Sum(
             images => loss.Network.Forward(networks.DiscriminatorParameters.Leaves, images),
-            inputs.Augment(shard, reals, real: true), inputs.Augment(shard, fakes, real: false), adversarial
+            inputs.Augment(shard, reals, real: true),
+            inputs.Augment(shard, fakes, real: false),
+            adversarial
         );
         return real.add(fake.div(latents), Layers.One);
     }

@@ -40,11 +40,10 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
 
     public override ShardOutput Forward(int shard)
     {
-        var (slice, order) = (inputs.SliceOf(shard), Task.RowsOf(shard));
-        var (latents, reals) = (
-            Task.DrawLatents(Task.Latents, shard),
-            Array.ConvertAll(_both, domain => inputs.Images(domain, slice))
-        );
+        var slice = inputs.SliceOf(shard);
+        var order = Task.RowsOf(shard);
+        var latents = Task.DrawLatents(Task.Latents, shard);
+        var reals = Array.ConvertAll(_both, domain => inputs.Images(domain, slice));
         var images = Array.ConvertAll(_both, domain =>
         {
             var other = Translation.OtherDomain(domain);
@@ -68,7 +67,9 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     /// </summary>
     public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
     {
-        var (samples, weights, length) = (statistics[Samples], Config.Unpaired!, Task.Terms.Length);
+        var samples = statistics[Samples];
+        var weights = Config.Unpaired!;
+        var length = Task.Terms.Length;
         List<LossTerm> losses = [new("loss_adv_random", 1, Layers.Mean(statistics[Adversarial], samples))];
         if (length > 0)
         {

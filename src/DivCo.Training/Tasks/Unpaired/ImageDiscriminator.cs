@@ -22,7 +22,8 @@ internal sealed class ImageDiscriminator
     /// <param name="name">Prefix for the names of the discriminator's tensors.</param>
     public ImageDiscriminator(ModelConfig model, string name)
     {
-        (_name, _layers) = (name, Math.Min(4, BitOperations.Log2((uint)model.ImageSize.Shorter) - 2));
+        _name = name;
+        _layers = Math.Min(4, BitOperations.Log2((uint)model.ImageSize.Shorter) - 2);
         long Channels(int layer) => layer == 0 ? model.Channels : (long)model.Width << (layer - 1);
         Parameters =
         [
@@ -73,25 +74,3 @@ internal sealed record DiscriminatorLoss(
     ImageDiscriminator Network,
     Func<int, (Tensor Reals, Tensor Fakes)> Images
 );
-
-/// <summary>
-/// DRIT's image discriminators. Each domain has a discriminator for images that were generated with random latents. With cross-cycle reconstruction,
-/// each domain has a second discriminator, for images that were generated with the encoded attributes of other images.
-/// </summary>
-internal sealed class DomainDiscriminators
-{
-    public DomainDiscriminators(ModelConfig model, bool encoded)
-    {
-        Random = [new(model, "discriminator_a2"), new(model, "discriminator_b2")];
-        Encoded = encoded ? [new(model, "discriminator_a"), new(model, "discriminator_b")] : [];
-        Parameters = new TensorLayout(Encoded.Concat(Random).SelectMany(network => network.Parameters));
-    }
-
-    public TensorLayout Parameters { get; }
-
-    /// <summary>The discriminators of images that were generated with the encoded attributes of other images, by domain.</summary>
-    public ImageDiscriminator[] Encoded { get; }
-
-    /// <summary>The discriminators of images that were generated with random latents, by domain.</summary>
-    public ImageDiscriminator[] Random { get; }
-}

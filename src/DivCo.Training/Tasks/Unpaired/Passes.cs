@@ -63,7 +63,9 @@ internal sealed class AttributePass : IDisposable
     public AttributePass(UnpairedNetworks networks, StepInputs inputs, int shard)
     {
         using var scope = NewDisposeScope();
-        (_networks, _inputs, _slice) = (networks, inputs, inputs.SliceOf(shard));
+        _networks = networks;
+        _inputs = inputs;
+        _slice = inputs.SliceOf(shard);
         var latents = inputs.JudgedLatents(shard);
         var reals = Array.ConvertAll(_both, domain => inputs.Images(domain, _slice));
         var own = Array.ConvertAll(_both, domain => Encode(domain, reals[(int)domain], EncoderCall.Originals));
@@ -75,7 +77,8 @@ internal sealed class AttributePass : IDisposable
         );
         _domains = Array.ConvertAll(_both, domain =>
         {
-            var (i, content) = ((int)domain, again[(int)Translation.OtherDomain(domain)].Content);
+            var i = (int)domain;
+            var content = again[(int)Translation.OtherDomain(domain)].Content;
             return new DomainImages(
                 reals[i],
                 own[i].Content,

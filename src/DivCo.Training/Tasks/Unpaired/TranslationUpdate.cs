@@ -36,7 +36,8 @@ internal sealed class TranslationUpdate(
     public override ShardOutput Forward(int shard)
     {
         var pass = passes(shard);
-        var (a, b) = (OfDomain(shard, Domain.A, pass[Domain.A]), OfDomain(shard, Domain.B, pass[Domain.B]));
+        var a = OfDomain(shard, Domain.A, pass[Domain.A]);
+        var b = OfDomain(shard, Domain.B, pass[Domain.B]);
         return new ShardOutput(cat([Layers.Add(a, b), Layers.Number(a, inputs.Samples).view(1)]), Rows: null, []);
     }
 
@@ -62,7 +63,10 @@ internal sealed class TranslationUpdate(
     private Tensor OfDomain(int shard, Domain domain, DomainImages pass)
     {
         var discriminator = networks.Discriminators.Encoded[(int)domain];
-        var maps = discriminator.Forward(networks.DiscriminatorParameters.Constants, inputs.Augment(shard, pass.Translated, real: false));
+        var maps = discriminator.Forward(
+            networks.DiscriminatorParameters.Constants,
+            inputs.Augment(shard, pass.Translated, real: false)
+        );
         var content = networks.ContentDiscriminator.Forward(
             networks.ContentDiscriminatorParameters!.Constants,
             pass.Content

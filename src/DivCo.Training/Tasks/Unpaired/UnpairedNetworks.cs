@@ -7,7 +7,8 @@ internal sealed class UnpairedNetworks
 {
     public UnpairedNetworks(GanTask task)
     {
-        var (model, encoded) = (task.Config.Model, task.Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle);
+        var model = task.Config.Model;
+        var encoded = task.Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle;
         ContentEncoder = new ContentEncoder(model);
         ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Size.Shorter);
         Discriminators = new DomainDiscriminators(model, encoded);

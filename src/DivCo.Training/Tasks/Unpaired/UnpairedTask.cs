@@ -33,7 +33,8 @@ internal sealed class UnpairedTask : GanTask
             Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, SecondCode.Judged);
         }
 
-        (_domains, _networks) = (dataset, new UnpairedNetworks(this));
+        _domains = dataset;
+        _networks = new UnpairedNetworks(this);
         _inputs = new StepInputs(this, dataset, _networks.ContentEncoder);
         Generating = [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
         DiscriminatorLoss[] random = [RandomLoss(Domain.A, "loss_d_a2"), RandomLoss(Domain.B, "loss_d_b2")];
@@ -103,7 +104,8 @@ internal sealed class UnpairedTask : GanTask
         }
 
         using var _ = no_grad();
-        var (slice, other) = (_inputs.SliceOf(shard), Translation.OtherDomain(domain));
+        var slice = _inputs.SliceOf(shard);
+        var other = Translation.OtherDomain(domain);
         return Translation.Generate(
             domain,
             _networks.ContentEncoderParameters.Constants,

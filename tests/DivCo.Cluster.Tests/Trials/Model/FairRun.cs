@@ -14,7 +14,10 @@ internal static class FairRun
     public static string? Outcome(QuorumModel model, ModelState state)
     {
         state = state.Copy();
-        (state.Crashes, state.Failures, state.Drains, state.ActivationFaults) = (0, 0, 0, 1);
+        state.Crashes = 0;
+        state.Failures = 0;
+        state.Drains = 0;
+        state.ActivationFaults = 1;
         state.Leased = (1 << state.Workers.Length) - 1;
         state.Activations = [null, null];
         state.Activations[0] = TrialMoves.Read(state);

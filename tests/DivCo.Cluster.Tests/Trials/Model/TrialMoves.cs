@@ -163,7 +163,8 @@ internal sealed class TrialMoves(ModelState state, ModelOptions options)
 
             if (i == move.Other && move.Kind == MoveKind.LookBack)
             {
-                (reports[i], older[i]) = (older[i], null);
+                reports[i] = older[i];
+                older[i] = null;
                 continue;
             }
 

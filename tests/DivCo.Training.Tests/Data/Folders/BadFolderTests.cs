@@ -39,12 +39,18 @@ public sealed class BadFolderTests : IDisposable
         var header = png[12..29];
         foreach (var at in new[] { 4, 8 })
         {
-            (header[at], header[at + 1], header[at + 2], header[at + 3]) = (0, 1, 0x86, 0xA0);
+            header[at] = 0;
+            header[at + 1] = 1;
+            header[at + 2] = 0x86;
+            header[at + 3] = 0xA0;
         }
 
         header.CopyTo(png, 12);
         var crc = Crc32(header);
-        (png[29], png[30], png[31], png[32]) = ((byte)(crc >> 24), (byte)(crc >> 16), (byte)(crc >> 8), (byte)crc);
+        png[29] = (byte)(crc >> 24);
+        png[30] = (byte)(crc >> 16);
+        png[31] = (byte)(crc >> 8);
+        png[32] = (byte)crc;
         _tree.Add("train/1.png", png);
         AssertTold(DatasetKind.ImagePairs, "1 of 1 file cannot be used", "train/1.png");
     }

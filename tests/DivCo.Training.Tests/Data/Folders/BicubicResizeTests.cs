@@ -166,8 +166,10 @@ public sealed class BicubicResizeTests
 
     private static double At(int source, int size, int place, Func<int, double> value)
     {
-        var (scale, stretch) = ((double)source / size, Math.Max(1, (double)source / size));
-        var (sum, weights) = (0.0, 0.0);
+        var scale = (double)source / size;
+        var stretch = Math.Max(1, (double)source / size);
+        var sum = 0.0;
+        var weights = 0.0;
         for (var i = 0; i < source; i++)
         {
             var d = Math.Abs((i + 0.5 - ((place + 0.5) * scale)) / stretch);
@@ -175,7 +177,8 @@ public sealed class BicubicResizeTests
                 d < 1 ? (1.5 * d * d * d) - (2.5 * d * d) + 1
                 : d < 2 ? (-0.5 * d * d * d) + (2.5 * d * d) - (4 * d) + 2
                 : 0;
-            (sum, weights) = (sum + (weight * value(i)), weights + weight);
+            sum = sum + (weight * value(i));
+            weights = weights + weight;
         }
 
         return sum / weights;

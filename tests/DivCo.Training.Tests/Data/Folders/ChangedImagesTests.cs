@@ -22,7 +22,8 @@ public sealed class ChangedImagesTests : IDisposable
     public void An_image_that_is_replaced_by_one_of_equal_length_and_time_is_read_again(bool isLink)
     {
         // Decoders ignore the zeros after the end of a PNG.
-        var (first, second) = (Padded(seed: 1), Padded(seed: 2));
+        var first = Padded(seed: 1);
+        var second = Padded(seed: 2);
         var file = (isLink ? _store : _tree).Add("a/1.png", first).File("a/1.png");
         var time = new DateTime(2020, 1, 1, 0, 0, 0, DateTimeKind.Utc);
         File.SetLastWriteTimeUtc(file, time);

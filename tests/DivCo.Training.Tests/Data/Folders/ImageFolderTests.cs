@@ -60,7 +60,8 @@ public sealed class ImageFolderTests
         tree.Add("train/1.png", 7, 24, 12);
         var pairs = (ImagePairs)
             DatasetCatalog.Open(tree.Request(DatasetKind.ImagePairs, 8) with { LoadSize = 12, Flip = true });
-        var (input, target) = (new float[3 * 64], new float[3 * 64]);
+        var input = new float[3 * 64];
+        var target = new float[3 * 64];
         pairs.CopyPair(0, new Augmentation(0.999f, 0.25f, Flip: true), input, target);
         for (var channel = 0; channel < 3; channel++)
         {
@@ -69,7 +70,8 @@ public sealed class ImageFolderTests
                 for (var x = 0; x < 8; x++)
                 {
                     // The crop starts 4 columns from the left and 1 row from the top, and is mirrored.
-                    var (column, row) = (4 + 7 - x, 1 + y);
+                    var column = 4 + 7 - x;
+                    var row = 1 + y;
                     Assert.Equal(
                         (ImageTree.Level(7, channel, column, row) / 127.5) - 1,
                         input[(((channel * 8) + y) * 8) + x],
@@ -95,7 +97,8 @@ public sealed class ImageFolderTests
         var domains = (ImageDomains)DatasetCatalog.Open(tree.Request(DatasetKind.ImageDomains, 8));
         var again = (ImageDomains)DatasetCatalog.Open(tree.Request(DatasetKind.ImageDomains, 8) with { Flip = true });
         Assert.Equal((2, 1), (domains.CountA, domains.CountB));
-        var (one, other) = (new float[3 * 64], new float[3 * 64]);
+        var one = new float[3 * 64];
+        var other = new float[3 * 64];
         for (var i = 0; i < 2; i++)
         {
             domains.CopyA(i, Augmentation.None, one);

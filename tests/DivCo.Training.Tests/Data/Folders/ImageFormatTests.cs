@@ -38,7 +38,8 @@ public sealed class ImageFormatTests : IDisposable
         Assert.Equal(Draw(channels, (channel, x, y) => (float)((Value(channel, x, y) - low - 100) / 100.0)), image);
 
         var (ending, written) = ResultFile.Encode(Pixels.FromValues(image, _size, format));
-        var (given, back) = (Decode(file), Decode(written));
+        var given = Decode(file);
+        var back = Decode(written);
         Assert.Equal((".png", bits, given.ColorType), (ending, back.BitDepth, back.ColorType));
         Assert.Equal(given.Pixels, back.Pixels);
 
@@ -72,7 +73,8 @@ public sealed class ImageFormatTests : IDisposable
             "colours" => [0x000000, 0xFF8000, 0x0000FF],
             _ => [0, 7, 1],
         };
-        var (channels, bits) = (kind == "colours" ? 3 : 1, kind == "16 bits" ? 16 : 8);
+        var channels = kind == "colours" ? 3 : 1;
+        var bits = kind == "16 bits" ? 16 : 8;
         var palette = kind == "palette" ? Enumerable.Range(0, 24).Select(i => (byte)(200 - i)).ToArray() : null;
         _tree.Add("a/0.png", ImagePng.Draw(30, 18, channels, bits, Value, palette));
         var format = _labels with { Labels = [.. values.Select(value => channels == 3 ? $"#{value:x6}" : $"{value}")] };
@@ -128,7 +130,8 @@ public sealed class ImageFormatTests : IDisposable
         var scans = new PixelFormat(1, PixelFormat.Words, [1000, 1016]);
         var pairs = (ImagePairs)
             DatasetCatalog.Open(Pairs(_size) with { Format = scans, IsReversed = isReversed, Flip = true });
-        var (input, target) = (new float[pairs.InputLength], new float[pairs.ImageLength]);
+        var input = new float[pairs.InputLength];
+        var target = new float[pairs.ImageLength];
         pairs.CopyPair(0, new(0, 0, Flip: true), input, target);
         Assert.Equal(Draw(3, (label, x, _) => (9 - x) % 2 == label ? 1 : -1), input);
         Assert.Equal(Draw(1, (_, x, _) => (1 - x) / 8f), target);
@@ -173,7 +176,9 @@ public sealed class ImageFormatTests : IDisposable
     {
         for (var i = 0; i < 7; i++)
         {
-            var (seed, width, height) = (i, 20 + (5 * i), 60 - (3 * i));
+            var seed = i;
+            var width = 20 + (5 * i);
+            var height = 60 - (3 * i);
             _tree.Add($"A/{i}.png", ImagePng.Draw(width, height, 1, 8, (_, x, y) => (x + y + seed) / 9 % 2 * 7));
             _tree.Add($"B/{i}.png", ImagePng.Draw(width + (i / 6), height, 1, 16, (_, x, y) => 300 + (x * y) + seed));
         }
@@ -182,7 +187,7 @@ public sealed class ImageFormatTests : IDisposable
         var scans = new PixelFormat(1, PixelFormat.Words, [300, 2500]);
         var data = DatasetCatalog.Open(Pairs(size) with { Format = scans, HasPatches = true, Flip = true });
         Assert.Mentions(Assert.Single(data.Skipped), "A/6.png", "50 x 42", "51 x 42");
-        var config = PairedTrials.Config().With(PairedArchitecture.Pix2Pix).With(Terms.None);
+        var config = PairedTrials.Config().With(NetworkArchitecture.Pix2Pix).With(Terms.None);
         config = config with
         {
             Model = config.Model with { ImageSize = size, Channels = 1, InputChannels = 3, Width = 2 },

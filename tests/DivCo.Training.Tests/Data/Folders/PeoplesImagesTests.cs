@@ -195,7 +195,8 @@ public sealed class PeoplesImagesTests : IDisposable
 
     private (float[] Input, float[] Target) Pair(string folder, bool isReversed = false)
     {
-        var (input, target) = (new float[3 * Size * Size], new float[3 * Size * Size]);
+        var input = new float[3 * Size * Size];
+        var target = new float[3 * Size * Size];
         Open(folder, isReversed).CopyPair(0, Augmentation.None, input, target);
         return (input, target);
     }

@@ -69,7 +69,8 @@ public sealed class PhotoFolderTests : IDisposable
         grey.CopyImage(0, image);
         for (var i = 0; i < image.Length; i++)
         {
-            var (x, y) = (i % Size, i / Size);
+            var x = i % Size;
+            var y = i / Size;
             var luma =
                 (0.299 * ImageTree.Level(1, 0, x, y))
                 + (0.587 * ImageTree.Level(1, 1, x, y))

@@ -179,7 +179,8 @@ public sealed class DataPackTests : IDisposable
         File.Delete(_folder.File(name));
         using var file = new BinaryWriter(File.Create(_folder.File(name)));
         using var index = new BinaryWriter(new MemoryStream());
-        var (offset, last) = (0L, Enumerable.Repeat(byte.MaxValue, samples[^1].Side * samples[^1].Side).ToArray());
+        var offset = 0L;
+        var last = Enumerable.Repeat(byte.MaxValue, samples[^1].Side * samples[^1].Side).ToArray();
         var black = new byte[samples[0].Side * samples[0].Side];
         var hashes = Array.ConvertAll([black, last], pixels =>
             (byte[])[.. Crc32.Hash(pixels), .. SHA256.HashData(pixels)]

@@ -38,7 +38,8 @@ public sealed class PackCacheTests : IDisposable
     {
         _tree.Add("a/broken.png", [1]);
         var (first, report) = FolderReport.Open(Request);
-        var (written, reports) = (FileVersion.Of(Pack), new List<string>());
+        var written = FileVersion.Of(Pack);
+        var reports = new List<string>();
         using var scope = new ReadingScope(reports.Add, TimeSpan.Zero);
         var (second, again) = FolderReport.Open(Request);
 
@@ -103,7 +104,8 @@ public sealed class PackCacheTests : IDisposable
     [InlineData("*.journal")]
     public void No_damaged_byte_of_the_cache_reaches_the_training(string pattern)
     {
-        var (sha256, whole) = (Open().Sha256, File.ReadAllBytes(Pack));
+        var sha256 = Open().Sha256;
+        var whole = File.ReadAllBytes(Pack);
         var length = new FileInfo(Files(pattern)[0]).Length;
         foreach (var fromEnd in (int[])[2, 30, 50, 60, 150, 300, (int)length])
         {
@@ -125,7 +127,8 @@ public sealed class PackCacheTests : IDisposable
     [InlineData((2 * SampleBytes) + 100)]
     public void A_pack_that_is_cut_off_while_it_is_mapped_is_repaired_with_a_warning(int length)
     {
-        var (images, whole) = (Open(), File.ReadAllBytes(Pack));
+        var images = Open();
+        var whole = File.ReadAllBytes(Pack);
         AssertIntact(images);
         using (var file = new FileStream(Pack, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
         {

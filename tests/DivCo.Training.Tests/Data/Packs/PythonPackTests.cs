@@ -76,7 +76,8 @@ public sealed class PythonPackTests : IDisposable
             """
         );
         var classes = (LabelledImages)DatasetCatalog.Open(Request("classes", channels: 3));
-        var (input, target) = (new float[3 * 16], new float[16]);
+        var input = new float[3 * 16];
+        var target = new float[16];
         classes.CopyImage(2, input);
         Assert.Equal(["2", "10"], classes.ClassNames);
         Assert.Equal([1, 0, 1], Enumerable.Range(0, 3).Select(classes.Label));

@@ -176,7 +176,8 @@ public sealed class ImageDistanceTests
 
     private static Dictionary<string, StandIn> CreateGenerators(Dataset training, Dataset test)
     {
-        var (size, random) = (test.ImageSize, new Random(1));
+        var size = test.ImageSize;
+        var random = new Random(1);
         var truth = CreateTruth(training, test);
         Dictionary<string, StandIn> generators = new()
         {
@@ -230,7 +231,9 @@ public sealed class ImageDistanceTests
     /// <summary>Averages each pixel with its four neighbours.</summary>
     private static float[] Blur(float[] image, ImageSize size)
     {
-        var (blurred, width, height) = (new float[image.Length], size.Width, size.Height);
+        var blurred = new float[image.Length];
+        var width = size.Width;
+        var height = size.Height;
         for (var i = 0; i < image.Length; i++)
         {
             var (y, x) = Math.DivRem(i % size.Pixels, width);

@@ -121,7 +121,8 @@ public sealed class KnownAnswersTests : IDisposable
     [Fact]
     public void Each_direction_has_its_own_metrics_beside_their_means_also_against_the_training_images()
     {
-        var (training, test) = (new ModeDomains(Split.Train, 40, 48), new ModeDomains(Split.Test, 16, 16));
+        var training = new ModeDomains(Split.Train, 40, 48);
+        var test = new ModeDomains(Split.Test, 16, 16);
         var settings = new EvaluationSettings
         {
             Samples = 100,
@@ -132,15 +133,14 @@ public sealed class KnownAnswersTests : IDisposable
         using var model = CreateModel(UnpairedTrials.Config(), training, test);
 
         // Only the translations of A are right.
-        var (right, noise) = (
-            Imitations.For(Imitation.Real, training, test),
-            Imitations.For(Imitation.Noise, training, test)
-        );
+        var right = Imitations.For(Imitation.Real, training, test);
+        var noise = Imitations.For(Imitation.Noise, training, test);
         var result = evaluator.EvaluateImitation(model, (condition, number, chw) =>
             (condition < test.CountA ? right : noise)(condition, number, chw)
         );
         Assert.Equal([null, "AtoB", "BtoA"], result.Sets.Select(set => set.Direction));
-        var (toB, toA) = (result.Sets[1].Metrics[MetricNames.Frechet], result.Sets[2].Metrics[MetricNames.Frechet]);
+        var toB = result.Sets[1].Metrics[MetricNames.Frechet];
+        var toA = result.Sets[2].Metrics[MetricNames.Frechet];
         Assert.InRange(toB, 0, toA / 10);
         Assert.Equal((toB + toA) / 2, result.Metrics[MetricNames.Frechet]);
         Assert.Mentions(result.Sets[1].Against, "48");
@@ -227,7 +227,8 @@ public sealed class KnownAnswersTests : IDisposable
         // Worse by at least 5 %.
         bool IsClearlyWorse(string figure, Imitation better, Imitation worse)
         {
-            var (good, bad) = (figures[better][figure], figures[worse][figure]);
+            var good = figures[better][figure];
+            var bad = figures[worse][figure];
             return _higherIsBetter.Contains(figure) ? bad < 0.95 * good : bad > good + (0.05 * Math.Abs(good));
         }
 

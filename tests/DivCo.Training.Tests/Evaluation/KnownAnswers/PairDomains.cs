@@ -20,7 +20,8 @@ internal sealed class PairDomains(ImagePairs pairs)
 
     private void CopyHalf(int pair, bool isTarget, Span<float> chw)
     {
-        var (input, target) = (new float[ImageLength], new float[ImageLength]);
+        var input = new float[ImageLength];
+        var target = new float[ImageLength];
         pairs.CopyPair(pair, Augmentation.None, input, target);
         (isTarget ? target : input).CopyTo(chw);
     }

@@ -29,8 +29,11 @@ internal sealed class Photos
             Directory.Exists(Folder),
             "needs the photos of Debian's python3-sklearn, which .ci/run installs"
         );
-        (_channels, _size, _count) = (channels, size, count);
-        (Training, Test) = (Create(first: 0), Create(first: 100_000));
+        _channels = channels;
+        _size = size;
+        _count = count;
+        Training = Create(first: 0);
+        Test = Create(first: 100_000);
 
         Dataset Create(int first) =>
             task switch
@@ -60,7 +63,8 @@ internal sealed class Photos
     {
         var (size, values) = _photos.Value[photo];
         var window = new Random(Scramble(place));
-        var (top, left) = (window.Next(size.Height), window.Next(size.Width));
+        var top = window.Next(size.Height);
+        var left = window.Next(size.Width);
         int[] columns = [.. Enumerable.Range(left, _size.Width).Select(x => Mirror(x, size.Width))];
         for (var row = 0; row < _channels * _size.Height; row++)
         {

@@ -40,7 +40,8 @@ public sealed class FrechetDistanceTests
         var random = new Random(9);
         for (int i = 0; i < 200; i++)
         {
-            (Matrix<double> one, Matrix<double> other) = (Covariance(random, 2, 4), Covariance(random, 2, 4));
+            Matrix<double> one = Covariance(random, 2, 4);
+            Matrix<double> other = Covariance(random, 2, 4);
             Matrix<double> product = one * other;
             double root = Math.Sqrt(product.Trace() + (2 * Math.Sqrt(one.Determinant() * other.Determinant())));
             double expected = 0.25 + one.Trace() + other.Trace() - (2 * root);
@@ -54,11 +55,10 @@ public sealed class FrechetDistanceTests
     public void Rotation_and_order_change_nothing_and_a_set_has_distance_0_from_itself(int features, int samples)
     {
         var random = new Random(4);
-        (Matrix<double> one, Matrix<double> other) = (
-            Covariance(random, features, samples),
-            Covariance(random, features, samples)
-        );
-        (Vector<double> mean, Vector<double> origin) = (Vectors.Dense(features, i => i * 0.1), Vectors.Dense(features));
+        Matrix<double> one = Covariance(random, features, samples);
+        Matrix<double> other = Covariance(random, features, samples);
+        Vector<double> mean = Vectors.Dense(features, i => i * 0.1);
+        Vector<double> origin = Vectors.Dense(features);
         Matrix<double> turn = Matrices.Dense(features, features, (_, _) => random.NextDouble() - 0.5).QR().Q;
         double distance = Distance(mean, one, origin, other);
         Assert.True(distance > 0.1);

@@ -7,7 +7,8 @@ public sealed class KernelDistanceTests
     [Fact]
     public void One_block_is_the_unbiased_estimate_of_plain_loops()
     {
-        var (real, generated) = (RandomRows.Of(9, length: 5, seed: 1), RandomRows.Of(9, length: 5, seed: 2));
+        var real = RandomRows.Of(9, length: 5, seed: 1);
+        var generated = RandomRows.Of(9, length: 5, seed: 2);
         var distance = KernelDistance.Compute(real, generated, seed: 7, blockSize: 9);
         Assert.Equal(Estimate(real, generated), distance.Value, 1e-12);
         Assert.Equal(double.NaN, distance.Error);
@@ -29,7 +30,8 @@ public sealed class KernelDistanceTests
     [Fact]
     public void Samples_of_one_distribution_are_near_0_and_of_others_are_not()
     {
-        var (one, other) = (RandomRows.Normal(600, length: 4, seed: 1), RandomRows.Normal(600, length: 4, seed: 2));
+        var one = RandomRows.Normal(600, length: 4, seed: 1);
+        var other = RandomRows.Normal(600, length: 4, seed: 2);
         var shifted = new FeatureRows(other.Values.ToArray().Select(value => value + 1).ToArray(), 4);
         var same = KernelDistance.Compute(one, other, seed: 1, blockSize: 100);
         var different = KernelDistance.Compute(one, shifted, seed: 1, blockSize: 100);

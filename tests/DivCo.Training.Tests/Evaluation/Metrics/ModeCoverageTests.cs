@@ -61,12 +61,10 @@ public sealed class ModeCoverageTests
         float[] images = new float[labels.Length * modes.ImageLength];
         for (int i = 0; i < labels.Length; i++)
         {
-            (double share, int one, int other, double noise) = (
-                random.NextDouble(),
-                random.Next(8),
-                random.Next(8),
-                random.NextDouble() * 0.8
-            );
+            double share = random.NextDouble();
+            int one = random.Next(8);
+            int other = random.Next(8);
+            double noise = random.NextDouble() * 0.8;
             for (int p = 0; p < modes.ImageLength; p++)
             {
                 images[(i * modes.ImageLength) + p] = (float)(

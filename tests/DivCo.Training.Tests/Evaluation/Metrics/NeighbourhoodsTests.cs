@@ -21,7 +21,8 @@ public sealed class NeighbourhoodsTests
             RandomRows.Normal(fakes, length, seed: 2).Values.ToArray().Select(value => (0.7f * value) + 0.2f).ToArray(),
             length
         );
-        var (realRadii, fakeRadii) = (Radii(real, neighbours), Radii(fake, neighbours));
+        var realRadii = Radii(real, neighbours);
+        var fakeRadii = Radii(fake, neighbours);
         var realBalls = Neighbourhoods.Fit(real, neighbours);
         Assert.All(realRadii.Zip(realBalls.SquaredRadii), pair => Assert.Equal(pair.First, pair.Second, 1e-9));
 

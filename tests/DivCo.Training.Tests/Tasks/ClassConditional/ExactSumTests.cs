@@ -1,5 +1,5 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -42,7 +42,7 @@ public sealed class ExactSumTests
     private static void Check(TrainingConfig config, TrainingConfig whole, double bound)
     {
         using var scope = NewDisposeScope();
-        using var task = new ClassConditionalTask(config, TestTrials.Modes, ComputeDevice.Cpu, float64);
+        using var task = new AlternatingTask(config, TestTrials.Modes, ComputeDevice.Cpu, float64);
         InitialWeights.Draw(task.State, config.Seed);
         task.Begin(Step);
         var reference = new ReferenceGan(whole, TestTrials.Modes, task, Step, float64);

@@ -1,8 +1,7 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
-using Generator = DivCo.Training.Tasks.ClassConditional.Generator;
 
 namespace DivCo.Training.Tests.Tasks.ClassConditional;
 
@@ -21,9 +20,9 @@ public sealed class NetworksTests
     [Fact]
     public void At_the_papers_size_they_have_the_papers_parameters()
     {
-        var discriminator = new Discriminator(Paper, 10);
+        var discriminator = new DcganDiscriminator(Paper, 10);
         var heads = new FeatureHeads(Paper, discriminator.TrunkShape, EncoderHead.Projection);
-        Assert.Equal(3_531_395, new Generator(Paper, 10).Parameters.Parameters);
+        Assert.Equal(3_531_395, new DcganGenerator(Paper, 10).Parameters.Parameters);
         Assert.Equal(3_707_393, discriminator.Parameters.Parameters + heads.Frozen.Parameters);
         Assert.Equal(1_048_704, heads.Frozen.Parameters);
     }
@@ -37,8 +36,8 @@ public sealed class NetworksTests
     {
         using var scope = NewDisposeScope();
         var model = Paper with { ImageSize = size, Width = 2, Norm = norm };
-        var generator = new Generator(model, 10);
-        var discriminator = new Discriminator(model, 10);
+        var generator = new DcganGenerator(model, 10);
+        var discriminator = new DcganDiscriminator(model, 10);
         var heads = new FeatureHeads(model, discriminator.TrunkShape, EncoderHead.Projection);
         var labels = zeros([3, 10], float32);
         var images = generator.Forward(
@@ -63,7 +62,7 @@ public sealed class NetworksTests
     [Fact]
     public void They_start_as_dcgan_does()
     {
-        var parameters = Started(new Generator(Paper, 10).Parameters);
+        var parameters = Started(new DcganGenerator(Paper, 10).Parameters);
         var weight = parameters["generator.layer2.weight"].data<float>().ToArray();
         Assert.Equal(0, weight.Average(x => (double)x), 1e-4);
         Assert.Equal(0.02, Math.Sqrt(weight.Average(x => (double)x * x)), 1e-4);
@@ -93,7 +92,7 @@ public sealed class NetworksTests
     public void Tensors_start_at_multiples_of_64_bytes_in_name_order()
     {
         using var tensors = new FlatTensors(
-            new Discriminator(Paper with { Width = 3, Channels = 1 }, 10).Parameters,
+            new DcganDiscriminator(Paper with { Width = 3, Channels = 1 }, 10).Parameters,
             ComputeDevice.Cpu
         );
         Assert.All(tensors.Constants.Values.Concat(tensors.Leaves.Values), view =>

@@ -176,7 +176,8 @@ internal sealed class ReferenceGan(
     private float[] Latent(int sample, int k, int block)
     {
         var augmentation = new LatentAugmentation(config.Seed, config.Radius);
-        var (query, latent) = (new float[config.Model.LatentDim], new float[config.Model.LatentDim]);
+        var query = new float[config.Model.LatentDim];
+        var latent = new float[config.Model.LatentDim];
         augmentation.DrawQuery(step, sample, query);
         if (HasSecondCode && k == 0 && block == Blocks(0) - 1)
         {
@@ -262,7 +263,8 @@ internal sealed class ReferenceGan(
         using var one = 1.ToScalar();
         using var queries = ((double)config.BatchSize).ToScalar();
         using var every = config.ContrastEvery.ToScalar();
-        var (sum, exact) = (zeros([], float64), rows.to(float64));
+        var sum = zeros([], float64);
+        var exact = rows.to(float64);
         foreach (
             var b in Enumerable
                 .Range(0, Samples)

@@ -1,5 +1,5 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -21,10 +21,8 @@ public sealed class AsWrittenTests : IDisposable
         var latents = linspace(-1, 1, 20).view(2, 10);
         var images = generator.Forward(parameters.Constants, default, latents, ones(2, classes));
 
-        var (weight, bias) = (
-            parameters.Constants["generator.first.weight"],
-            parameters.Constants["generator.first.bias"]
-        );
+        var weight = parameters.Constants["generator.first.weight"];
+        var bias = parameters.Constants["generator.first.bias"];
         var corners = Layers.Add(latents.matmul(weight[.., 0, 0, 0]), bias).tanh();
         Assert.Equal(ComputeDevice.Read<float>(corners), ComputeDevice.Read<float>(images[.., 0, 0, 0]), (one, other) =>
             MathF.Abs(one - other) < 1e-6f

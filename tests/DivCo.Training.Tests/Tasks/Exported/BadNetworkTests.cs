@@ -1,6 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 
 namespace DivCo.Training.Tests.Tasks.Exported;

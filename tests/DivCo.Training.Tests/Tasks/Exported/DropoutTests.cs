@@ -79,7 +79,8 @@ public sealed class DropoutTests
 
         using var scope = NewDisposeScope();
         var functions = jit.compile(TorchScriptWriter.Write(graph));
-        var (x, mask) = (tensor((float[])[1, 2, 3]).view(1, 3), tensor((float[])[1, 0, 1]).view(1, 3));
+        var x = tensor((float[])[1, 2, 3]).view(1, 3);
+        var mask = tensor((float[])[1, 0, 1]).view(1, 3);
         Assert.Equal([1, 2, 3], ComputeDevice.Read<float>(((Tensor[])functions.invoke("evaluate", x))[0]));
         var trained = ComputeDevice.Read<float>(((Tensor[])functions.invoke("train", x, mask))[0]);
         var dropped = layer == "dropout" ? 0 : -1.7580993f;

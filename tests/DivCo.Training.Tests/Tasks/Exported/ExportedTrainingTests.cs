@@ -103,7 +103,10 @@ public sealed class ExportedTrainingTests
     {
         var unmoved = _config with { Steps = 1, Optimizer = _config.Optimizer with { LearningRate = 1e-12 } };
         var drawn = unmoved with { Model = unmoved.Model with { AreDrawn = true } };
-        var (file, one, same, other) = (Layer(unmoved), Layer(drawn), Layer(drawn), Layer(drawn with { Seed = 2 }));
+        var file = Layer(unmoved);
+        var one = Layer(drawn);
+        var same = Layer(drawn);
+        var other = Layer(drawn with { Seed = 2 });
         Assert.Equal(one, same);
         Assert.NotEqual(file, one);
         Assert.NotEqual(one, other);
@@ -193,7 +196,8 @@ public sealed class ExportedTrainingTests
         using var beginning = folder.Replica(config);
         using var state = new MemoryStream();
         beginning.Write(state);
-        var (bytes, sha256) = (state.ToArray(), beginning.Sha256());
+        var bytes = state.ToArray();
+        var sha256 = beginning.Sha256();
         return replica =>
         {
             Assert.NotEqual(sha256, replica.Sha256());

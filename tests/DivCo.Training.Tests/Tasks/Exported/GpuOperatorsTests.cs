@@ -177,8 +177,10 @@ public sealed class GpuOperatorsTests
 
             """;
         var functions = jit.compile(Replacements.AddTo(script));
-        var (one, other) = (values.clone().requires_grad_(), values.clone().requires_grad_());
-        var (expected, actual) = ((Tensor)functions.invoke("expected", one), (Tensor)functions.invoke("actual", other));
+        var one = values.clone().requires_grad_();
+        var other = values.clone().requires_grad_();
+        var expected = (Tensor)functions.invoke("expected", one);
+        var actual = (Tensor)functions.invoke("actual", other);
         Assert.Equal(expected.shape, actual.shape);
         AssertClose(expected.detach(), actual.detach());
         var weights = expected.detach().cos();

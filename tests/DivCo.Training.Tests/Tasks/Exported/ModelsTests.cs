@@ -58,7 +58,8 @@ public sealed class ModelsTests : IDisposable
 
         using var longer = new TrainingFolder { Data = data };
         longer.Run(config with { Steps = 100 }, workers: 1);
-        var (before, after) = (Distance(alone), Distance(longer));
+        var before = Distance(alone);
+        var after = Distance(longer);
         TestContext.Current.TestOutputHelper!.WriteLine($"{name}: {before} -> {after}");
         Assert.InRange(after, double.MinValue, 0.75 * before);
 

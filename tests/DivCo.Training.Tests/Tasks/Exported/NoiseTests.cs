@@ -1,7 +1,7 @@
 using System.Text.Json;
 using DivCo.Training.Config;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -37,7 +37,8 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
     [MemberData(nameof(Noises))]
     public void Noise_has_the_distribution_of_PyTorch_in_training_and_in_evaluation(string name)
     {
-        var (file, expected) = (networks.FileOf($"{name}.pt2"), File.ReadAllText(networks.FileOf($"{name}.json")));
+        var file = networks.FileOf($"{name}.pt2");
+        var expected = File.ReadAllText(networks.FileOf($"{name}.json"));
         var moments = JsonSerializer.Deserialize<double[]>(expected)!;
         Assert.Null(NetworkCheck.Run(file));
 
@@ -63,10 +64,8 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
             );
 
             // Four standard errors
-            var (mean, error) = (
-                images.Average(),
-                4 * moments[1] / Math.Sqrt(name == "shared" ? Pixels : images.Length)
-            );
+            var mean = images.Average();
+            var error = 4 * moments[1] / Math.Sqrt(name == "shared" ? Pixels : images.Length);
             Assert.Equal(moments[0], mean, error);
             Assert.Equal(moments[1], Math.Sqrt(images.Average(value => Math.Pow(value - mean, 2))), error);
         }

@@ -3,7 +3,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
@@ -70,7 +70,8 @@ public sealed class OwnMetricTests
     public void A_metric_is_the_mean_over_images_and_their_targets()
     {
         TorchRuntime.Initialise();
-        var (config, pairs) = (PairedTrials.Config(1) with { Metrics = [File("psnr")] }, PairedTrials.Waves);
+        var config = PairedTrials.Config(1) with { Metrics = [File("psnr")] };
+        var pairs = PairedTrials.Waves;
         Assert.InRange(pairs.Count, 2, OwnMetrics.Samples);
         var expected = Enumerable
             .Range(0, pairs.Count)

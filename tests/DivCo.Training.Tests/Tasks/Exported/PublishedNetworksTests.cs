@@ -1,7 +1,7 @@
 using DivCo.Training.Config;
 using DivCo.Training.Export;
 using DivCo.Training.Steps;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
@@ -146,7 +146,8 @@ public sealed class PublishedNetworksTests
         using var folder = new TrainingFolder { Data = PairedTrials.Waves };
         var config = Config("unet") with { Steps = 1 };
         folder.Run(config, workers: 1);
-        var (name, path) = (TrainingFolder.TrialHash, folder.Written[^1].Path);
+        var name = TrainingFolder.TrialHash;
+        var path = folder.Written[^1].Path;
         using var model = new TrainedModel(
             config,
             PairedTrials.Waves,

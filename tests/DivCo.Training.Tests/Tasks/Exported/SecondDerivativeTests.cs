@@ -1,5 +1,5 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.ClassConditional;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -26,11 +26,9 @@ public sealed class SecondDerivativeTests
     {
         TorchRuntime.Initialise();
         using var scope = NewDisposeScope();
-        var (directions, gates, output) = (
-            isBidirectional ? 2 : 1,
-            name == "lstm" ? 24 : 18,
-            projected > 0 ? projected : 6
-        );
+        var directions = isBidirectional ? 2 : 1;
+        var gates = name == "lstm" ? 24 : 18;
+        var output = projected > 0 ? projected : 6;
         List<string> weights = [];
         for (var n = 0; n < 2 * directions; n++)
         {

@@ -15,21 +15,21 @@ public sealed class GradientTests
 {
     private const int Step = 3;
 
-    public static TheoryData<int, int, string, PairedArchitecture, PairedEncoder> Grids =>
+    public static TheoryData<int, int, string, NetworkArchitecture, PairedEncoder> Grids =>
         new()
         {
-            { 1, 1, nameof(Terms.DivCo), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 4, 1, nameof(Terms.DivCo), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 2, 2, nameof(Terms.DivCoWithExtraCode), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 1, 4, nameof(Terms.DivCo), PairedArchitecture.BicycleGan, PairedEncoder.Vae },
-            { 2, 1, nameof(Terms.None), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 2, 1, nameof(Terms.ModeSeeking), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 4, 1, nameof(Terms.LatentRegression), PairedArchitecture.BicycleGan, PairedEncoder.Generator },
-            { 2, 2, nameof(Terms.All), PairedArchitecture.BicycleGan, PairedEncoder.Vae },
-            { 2, 1, nameof(Terms.BaselinesWithoutExtraCode), PairedArchitecture.BicycleGan, PairedEncoder.Vae },
-            { 1, 1, nameof(Terms.None), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
-            { 2, 1, nameof(Terms.ModeSeeking), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
-            { 2, 2, nameof(Terms.DivCo), PairedArchitecture.Pix2Pix, PairedEncoder.Generator },
+            { 1, 1, nameof(Terms.DivCo), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 4, 1, nameof(Terms.DivCo), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 2, 2, nameof(Terms.DivCoWithExtraCode), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 1, 4, nameof(Terms.DivCo), NetworkArchitecture.BicycleGan, PairedEncoder.Vae },
+            { 2, 1, nameof(Terms.None), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 2, 1, nameof(Terms.ModeSeeking), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 4, 1, nameof(Terms.LatentRegression), NetworkArchitecture.BicycleGan, PairedEncoder.Generator },
+            { 2, 2, nameof(Terms.All), NetworkArchitecture.BicycleGan, PairedEncoder.Vae },
+            { 2, 1, nameof(Terms.BaselinesWithoutExtraCode), NetworkArchitecture.BicycleGan, PairedEncoder.Vae },
+            { 1, 1, nameof(Terms.None), NetworkArchitecture.Pix2Pix, PairedEncoder.Generator },
+            { 2, 1, nameof(Terms.ModeSeeking), NetworkArchitecture.Pix2Pix, PairedEncoder.Generator },
+            { 2, 2, nameof(Terms.DivCo), NetworkArchitecture.Pix2Pix, PairedEncoder.Generator },
         };
 
     [Theory]
@@ -38,7 +38,7 @@ public sealed class GradientTests
         int data,
         int negatives,
         string terms,
-        PairedArchitecture architecture,
+        NetworkArchitecture architecture,
         PairedEncoder encoder
     ) =>
         Check(
@@ -47,12 +47,12 @@ public sealed class GradientTests
         );
 
     [Theory]
-    [InlineData(1, nameof(Terms.DivCoWithExtraCode), PairedArchitecture.BicycleGan, PairedEncoder.Vae)]
-    [InlineData(2, nameof(Terms.DivCo), PairedArchitecture.Pix2Pix, PairedEncoder.Generator)]
+    [InlineData(1, nameof(Terms.DivCoWithExtraCode), NetworkArchitecture.BicycleGan, PairedEncoder.Vae)]
+    [InlineData(2, nameof(Terms.DivCo), NetworkArchitecture.Pix2Pix, PairedEncoder.Generator)]
     public void Some_of_the_conditions_are_contrasted_and_count_for_all(
         int data,
         string terms,
-        PairedArchitecture architecture,
+        NetworkArchitecture architecture,
         PairedEncoder encoder
     ) =>
         Check(
@@ -66,7 +66,7 @@ public sealed class GradientTests
     [Fact]
     public void Without_a_latent_pix2pix_is_deterministic() =>
         Check(
-            PairedTrials.Config(2, 1).With(PairedArchitecture.Pix2Pix).With(Terms.NoneWithoutExtraCode) with
+            PairedTrials.Config(2, 1).With(NetworkArchitecture.Pix2Pix).With(Terms.NoneWithoutExtraCode) with
             {
                 Model = PairedTrials.Config().Model with { LatentDim = 0 },
             },
@@ -92,7 +92,7 @@ public sealed class GradientTests
         int data,
         int negatives,
         string terms,
-        PairedArchitecture architecture,
+        NetworkArchitecture architecture,
         PairedEncoder encoder
     )
     {
@@ -130,7 +130,8 @@ public sealed class GradientTests
         foreach (var tensors in task.Updates[0].Trained)
         {
             // Compare each network separately, because their gradients differ by orders of magnitude.
-            var (error, norm) = (0.0, 0.0);
+            var error = 0.0;
+            var norm = 0.0;
             for (var i = 0; i < tensors.Layout.Tensors.Count; i++)
             {
                 var expected = gradients[tensors.Layout.Tensors[i].Name];

@@ -41,11 +41,9 @@ public sealed class NetworksTests
     {
         using var scope = NewDisposeScope();
         var model = Paper with { ImageSize = size, Width = 2 };
-        var (generator, discriminator, encoder) = (
-            new UNet(model with { InputChannels = 1 }),
-            new PatchDiscriminator(model, "discriminator", 3),
-            new ResNetEncoder(model)
-        );
+        var generator = new UNet(model with { InputChannels = 1 });
+        var discriminator = new PatchDiscriminator(model, "discriminator", 3);
+        var encoder = new ResNetEncoder(model);
         var images = generator.Forward(
             Started(generator.Parameters).Constants,
             ones([2, 1, size, size], float32),
@@ -117,7 +115,8 @@ public sealed class NetworksTests
         using var scope = NewDisposeScope();
         var network = new UNet(Small with { InputChannels = 1 });
         var tensors = Started(network.Parameters, scale: 20);
-        var (input, latent) = (Image(1), (double[])[0.7, -1.3, 0.2]);
+        var input = Image(1);
+        double[] latent = [0.7, -1.3, 0.2];
 
         var d1 = input.Beside(latent).Convolve(tensors, "generator.down1", 2);
         var d2 = Down(d1, 2).Normalize();
@@ -145,7 +144,8 @@ public sealed class NetworksTests
         using var scope = NewDisposeScope();
         var network = new UNet(Small);
         var tensors = Started(network.Parameters, scale: 20);
-        var (image, zero) = (Image(2), new double[3]);
+        var image = Image(2);
+        var zero = new double[3];
         var d2 = image
             .Beside(zero)
             .Convolve(tensors, "generator.down1", 2)

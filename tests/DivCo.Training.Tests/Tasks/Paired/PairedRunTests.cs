@@ -11,21 +11,21 @@ public sealed class PairedRunTests(ITestOutputHelper output)
 {
     private static readonly string[] _losses = ["loss_adv", "loss_d", "loss_g", "loss_l1"];
 
-    public static TheoryData<string, PairedArchitecture> Trials =>
+    public static TheoryData<string, NetworkArchitecture> Trials =>
         new()
         {
-            { nameof(Terms.DivCo), PairedArchitecture.BicycleGan },
-            { nameof(Terms.ModeSeeking), PairedArchitecture.BicycleGan },
-            { nameof(Terms.LatentRegression), PairedArchitecture.BicycleGan },
-            { nameof(Terms.None), PairedArchitecture.BicycleGan },
-            { nameof(Terms.DivCo), PairedArchitecture.Pix2Pix },
+            { nameof(Terms.DivCo), NetworkArchitecture.BicycleGan },
+            { nameof(Terms.ModeSeeking), NetworkArchitecture.BicycleGan },
+            { nameof(Terms.LatentRegression), NetworkArchitecture.BicycleGan },
+            { nameof(Terms.None), NetworkArchitecture.BicycleGan },
+            { nameof(Terms.DivCo), NetworkArchitecture.Pix2Pix },
         };
 
     [Fact]
     public void One_trial_has_the_same_state_for_any_number_of_workers() =>
         The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
             nameof(Terms.DivCo),
-            PairedArchitecture.BicycleGan
+            NetworkArchitecture.BicycleGan
         );
 
     [Theory]
@@ -33,7 +33,7 @@ public sealed class PairedRunTests(ITestOutputHelper output)
     [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
         string terms,
-        PairedArchitecture architecture
+        NetworkArchitecture architecture
     )
     {
         var config = PairedTrials.Config(2, 2).With(architecture).With(Terms.Named(terms)) with { Steps = 3 };
@@ -56,7 +56,7 @@ public sealed class PairedRunTests(ITestOutputHelper output)
     [Theory]
     [MemberData(nameof(Trials))]
     [Trait("speed", "long")]
-    public void On_edges_of_fashion_its_largest_term_falls(string terms, PairedArchitecture architecture)
+    public void On_edges_of_fashion_its_largest_term_falls(string terms, NetworkArchitecture architecture)
     {
         var edges = DatasetCatalog.Open("edges-to-fashion", Split.Train, 32, 1, DataRoot.OfFashionMnist());
         var config = PairedTrials.Config().With(architecture).With(Terms.Named(terms)) with

@@ -15,6 +15,7 @@ internal static class PairedTrials
             Dataset = new DatasetConfig { Name = "waves", Flip = true },
             Model = new ModelConfig
             {
+                Architecture = NetworkArchitecture.BicycleGan,
                 ImageSize = 32,
                 Channels = 1,
                 Width = 2,
@@ -35,7 +36,6 @@ internal static class PairedTrials
             Adversarial = AdversarialForm.Lsgan,
             Paired = new PairedConfig
             {
-                Architecture = PairedArchitecture.BicycleGan,
                 Encoder = PairedEncoder.Generator,
                 LambdaL1 = 10,
                 LambdaKl = 0.01,
@@ -48,9 +48,9 @@ internal static class PairedTrials
             Paired = config.Paired! with { Encoder = encoder },
         };
 
-    public static TrainingConfig With(this TrainingConfig config, PairedArchitecture architecture) =>
+    public static TrainingConfig With(this TrainingConfig config, NetworkArchitecture architecture) =>
         config with
         {
-            Paired = config.Paired! with { Architecture = architecture },
+            Model = config.Model with { Architecture = architecture },
         };
 }

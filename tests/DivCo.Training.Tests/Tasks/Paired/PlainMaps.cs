@@ -11,7 +11,8 @@ internal sealed record PlainMaps(int Channels, int Size, double[] Values)
     {
         var (weight, bias, shape) = Layer(tensors, layer);
         Assert.Equal(Channels, shape[1]);
-        var (kernel, size) = ((int)shape[2], ((Size + (2 * padding) - (int)shape[2]) / stride) + 1);
+        var kernel = (int)shape[2];
+        var size = ((Size + (2 * padding) - (int)shape[2]) / stride) + 1;
         return Of((int)shape[0], size, (output, row, column) =>
         {
             var sum = (double)bias[output];
@@ -21,7 +22,8 @@ internal sealed record PlainMaps(int Channels, int Size, double[] Values)
                 {
                     for (var j = 0; j < kernel; j++)
                     {
-                        var (y, x) = ((row * stride) + i - padding, (column * stride) + j - padding);
+                        var y = (row * stride) + i - padding;
+                        var x = (column * stride) + j - padding;
                         sum += Inside(y, x)
                             ? this[input, y, x] * weight[(((((output * Channels) + input) * kernel) + i) * kernel) + j]
                             : 0;
@@ -48,8 +50,10 @@ internal sealed record PlainMaps(int Channels, int Size, double[] Values)
                 {
                     for (var column = 0; column < Size * 4; column++)
                     {
-                        var ((y, i), (x, j)) = (Math.DivRem(row, 4), Math.DivRem(column, 4));
-                        var (top, left) = ((2 * y) + i - 1, (2 * x) + j - 1);
+                        var (y, i) = Math.DivRem(row, 4);
+                        var (x, j) = Math.DivRem(column, 4);
+                        var top = (2 * y) + i - 1;
+                        var left = (2 * x) + j - 1;
                         if (result.Inside(top, left))
                         {
                             result.Values[(((output * result.Size) + top) * result.Size) + left] +=

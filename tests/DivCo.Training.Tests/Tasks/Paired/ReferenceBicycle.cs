@@ -20,7 +20,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
     private readonly PatchDiscriminator _discriminator = new(
         config.Model,
         "discriminator",
-        (config.Paired!.Architecture == PairedArchitecture.Pix2Pix ? pairs.InputChannels : 0) + config.Model.Channels
+        (config.Model.Architecture == NetworkArchitecture.Pix2Pix ? pairs.InputChannels : 0) + config.Model.Channels
     );
 
     private readonly PatchDiscriminator _discriminator2 = new(config.Model, "discriminator2", config.Model.Channels);
@@ -34,7 +34,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
 
     /// <summary>Returns the losses by metric name, and the gradients by tensor name.</summary>
     public (Dictionary<string, double> Losses, Dictionary<string, double[]> Gradients) Step() =>
-        config.Paired!.Architecture == PairedArchitecture.Pix2Pix ? Pix2Pix() : Bicycle();
+        config.Model.Architecture == NetworkArchitecture.Pix2Pix ? Pix2Pix() : Bicycle();
 
     private (Dictionary<string, double> Losses, Dictionary<string, double[]> Gradients) Bicycle()
     {
@@ -182,7 +182,8 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
     /// </summary>
     private Tensor Codes()
     {
-        var (augmentation, dim) = (new LatentAugmentation(config.Seed, config.Radius), config.Model.LatentDim);
+        var augmentation = new LatentAugmentation(config.Seed, config.Radius);
+        var dim = config.Model.LatentDim;
         List<Func<int, float[]>> blocks = [Query];
         if (Contrasts)
         {
@@ -255,7 +256,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
     private (Tensor Inputs, Tensor Targets) Batch(int first)
     {
         var perStep =
-            config.Paired!.Architecture == PairedArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
+            config.Model.Architecture == NetworkArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
         var indices = new ShardedSampler(config.Seed, pairs.Count, perStep)
             .Batch(step)
             .Slice(first, config.BatchSize)
@@ -264,7 +265,8 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
             .Select(
                 (index, i) =>
                 {
-                    var (input, target) = (new float[pairs.InputLength], new float[pairs.ImageLength]);
+                    var input = new float[pairs.InputLength];
+                    var target = new float[pairs.ImageLength];
                     pairs.CopyPair(index, new AugmentationStream(config.Seed).Draw(step, first + i), input, target);
                     return (Input: input, Target: target);
                 }

@@ -93,7 +93,8 @@ public sealed class NetworksTests
             .SelectMany(layout => Scattered(layout))
             .ToDictionary();
         var reference = new ReferenceNetworks(parameters);
-        var (images, latents) = (Waves(2, 3, size, size), Waves(2, 5));
+        var images = Waves(2, 3, size, size);
+        var latents = Waves(2, 5);
         foreach (var (domain, name) in new[] { (Domain.A, "a"), (Domain.B, "b") })
         {
             var contents = reference.Content(name, images);
@@ -114,7 +115,9 @@ public sealed class NetworksTests
     public void A_latent_is_the_mean_and_noise_of_the_deviation()
     {
         using var scope = NewDisposeScope();
-        var (mean, logVariance, noise) = (Waves(2, 4), Waves(3, 4)[1..], Waves(4, 4)[2..]);
+        var mean = Waves(2, 4);
+        var logVariance = Waves(3, 4)[1..];
+        var noise = Waves(4, 4)[2..];
         var latent = GaussianPrior.Sample(mean, logVariance, noise)[1, 2].item<double>();
         Assert.Equal(
             mean[1, 2].item<double>() + (noise[1, 2].item<double>() * Math.Exp(logVariance[1, 2].item<double>() / 2)),

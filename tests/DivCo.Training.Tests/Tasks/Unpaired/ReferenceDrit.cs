@@ -24,7 +24,10 @@ internal sealed class ReferenceDrit
 
     public ReferenceDrit(TrainingConfig config, ImageDomains dataset, GanTask task, int step, ScalarType type)
     {
-        (_config, _dataset, _step, _type) = (config, dataset, step, type);
+        _config = config;
+        _dataset = dataset;
+        _step = step;
+        _type = type;
         Parameters = task
             .State.SelectMany(tensors => tensors.Constants)
             .ToDictionary(pair => pair.Key, pair => pair.Value.to(type).clone().requires_grad_());
@@ -39,7 +42,8 @@ internal sealed class ReferenceDrit
 
     private IEnumerable<Dictionary<string, Tensor>> CycleLosses()
     {
-        var (a, b) = (Images(Domain.A, Batch, 0), Images(Domain.B, Batch, 0));
+        var a = Images(Domain.A, Batch, 0);
+        var b = Images(Domain.B, Batch, 0);
         yield return OnRandom(Content("a", a, 0), Content("b", b, 0));
         yield return Diversity(Content("a", a, 2), Content("b", b, 2));
     }
@@ -47,10 +51,8 @@ internal sealed class ReferenceDrit
     /// <summary>Returns the losses of the discriminators for images with random latents.</summary>
     private Dictionary<string, Tensor> OnRandom(Tensor contentA, Tensor contentB)
     {
-        var (a, b) = (
-            RandomCodes().Select(code => _networks.Generate("a", contentB, code)),
-            RandomCodes().Select(code => _networks.Generate("b", contentA, code))
-        );
+        var a = RandomCodes().Select(code => _networks.Generate("a", contentB, code));
+        var b = RandomCodes().Select(code => _networks.Generate("b", contentA, code));
         return new()
         {
             ["loss_d_a2"] = Sum(
@@ -74,16 +76,18 @@ internal sealed class ReferenceDrit
             );
         }
 
-        var (a, b) = (Images(Domain.A, Batch, 0), Images(Domain.B, Batch, 0));
-        var (contentA, contentB) = (Content("a", a, 0), Content("b", b, 0));
+        var a = Images(Domain.A, Batch, 0);
+        var b = Images(Domain.B, Batch, 0);
+        var contentA = Content("a", a, 0);
+        var contentB = Content("b", b, 0);
         var (meanA, logA) = _networks.Attribute("a", a);
         var (meanB, logB) = _networks.Attribute("b", b);
-        var (attributeA, attributeB) = (Sampled("a", meanA, logA, 0), Sampled("b", meanB, logB, 0));
-        var (toA, toB) = (_networks.Generate("a", contentB, attributeA), _networks.Generate("b", contentA, attributeB));
-        var (selfA, selfB) = (
-            _networks.Generate("a", contentA, attributeA),
-            _networks.Generate("b", contentB, attributeB)
-        );
+        var attributeA = Sampled("a", meanA, logA, 0);
+        var attributeB = Sampled("b", meanB, logB, 0);
+        var toA = _networks.Generate("a", contentB, attributeA);
+        var toB = _networks.Generate("b", contentA, attributeB);
+        var selfA = _networks.Generate("a", contentA, attributeA);
+        var selfB = _networks.Generate("b", contentB, attributeB);
         yield return new(OnRandom(contentA, contentB))
         {
             ["loss_d_a"] = Sum(Multi("discriminator_a", a, true), Multi("discriminator_a", toA.detach(), false)),
@@ -92,7 +96,8 @@ internal sealed class ReferenceDrit
         yield return ContentDiscriminator(contentA, contentB);
 
         // An image that was translated to domain A has the content of an image of domain B.
-        var (againB, againA) = (Content("a", toA, 1), Content("b", toB, 1));
+        var againB = Content("a", toA, 1);
+        var againA = Content("b", toB, 1);
         var (nextA, nextLogA) = _networks.Attribute("a", toA);
         var (nextB, nextLogB) = _networks.Attribute("b", toB);
         var cycleA = _networks.Generate("a", againA, Sampled("a", nextA, nextLogA, 1));
@@ -136,7 +141,8 @@ internal sealed class ReferenceDrit
 
     private Dictionary<string, Tensor> Diversity(Tensor contentA, Tensor contentB)
     {
-        var (query, blocks) = (Query(), ContrastCodes().ToArray());
+        var query = Query();
+        var blocks = ContrastCodes().ToArray();
         var second = SecondCode();
         var takesNegative = !_config.ExtraCode && Terms.Of(_config).Contra is not null;
         var adversarial = zeros([], _type);
@@ -154,10 +160,8 @@ internal sealed class ReferenceDrit
 
         if (Terms.Of(_config).Z is not null)
         {
-            var (foundA, foundB) = (
-                _networks.Attribute("a", _networks.Generate("a", contentB, query)).Mean,
-                _networks.Attribute("b", _networks.Generate("b", contentA, query)).Mean
-            );
+            var foundA = _networks.Attribute("a", _networks.Generate("a", contentB, query)).Mean;
+            var foundB = _networks.Attribute("b", _networks.Generate("b", contentA, query)).Mean;
             losses["loss_latent"] = Sum((foundA - query).abs().mean(), (foundB - query).abs().mean());
         }
 
@@ -341,7 +345,8 @@ internal sealed class ReferenceDrit
         Rows(
             sample =>
             {
-                var (position, image) = (first + sample, new float[_dataset.ImageLength]);
+                var position = first + sample;
+                var image = new float[_dataset.ImageLength];
                 var augmentation = new AugmentationStream(_config.Seed).Draw(batch, position, (int)domain);
                 if (domain == Domain.A)
                 {

@@ -1,0 +1,77 @@
+using DivCo.Training.Rules;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The networks and losses that <c>divco init</c> writes. docs/defaults.md has the sweeps that they come from.</summary>
+/// <param name="Architecture">Null if the task has no choice.</param>
+/// <param name="Optimizer">The fields of <c>optimizer</c>.</param>
+/// <param name="Losses">Further lines of the trial, each with its comment.</param>
+/// <param name="Search">Lines below <c>parameters</c>, for a first search.</param>
+internal sealed record TrainingRecipe(
+    string? Architecture,
+    string Optimizer,
+    IReadOnlyList<(string Field, string Comment)> Losses,
+    IReadOnlyList<string> Search
+)
+{
+    /// <summary>A discriminator that sees each image this often begins to memorise them.</summary>
+    private const int ManyEpochs = 100;
+
+    private const int LeastHeldOut = 10;
+    private const int MostHeldOut = 1000;
+
+    /// <summary>Returns true if a training is long enough for its images to need augmentation.</summary>
+    public static bool HasFewImages(TrainingSize size, int images) =>
+        (long)size.Steps * size.Batch >= (long)ManyEpochs * images;
+
+    /// <summary>Returns the value of <c>dataset.held_out</c> for a folder without test images. 0 if they would be too few to judge by.</summary>
+    /// <param name="parts">Number of images of each class or domain.</param>
+    public static decimal ChooseHeldOut(IReadOnlyList<int> parts, bool areDomains)
+    {
+        var share = Math.Clamp(Math.Round((decimal)MostHeldOut / parts.Sum(), 3), 0.001m, 0.1m);
+        var counts = parts.Select(images => (int)(share * images)).ToList();
+        var fewest = areDomains ? counts.Min() : counts.Sum();
+        return fewest >= LeastHeldOut ? share : 0;
+    }
+
+    /// <param name="hasFewImages">See <see cref="HasFewImages"/>.</param>
+    public static TrainingRecipe Choose(string task, TrainingSize size, bool hasFewImages)
+    {
+        var augment = (
+            $"augment: {(hasFewImages ? "true" : "false")}",
+            "keeps the discriminator from memorising few images"
+        );
+        var oneImage = ("extra_code: false", "true shows the discriminator two images for each condition");
+
+        const string Average = "average: 0.999";
+        var rates = Vary("optimizer.lr", 0.0002, 0.004);
+        return task switch
+        {
+            Tasks.Paired => new(
+                "modulated_unet",
+                Average,
+                [("objective: mode_seeking", "for DivCo's contrastive term, write divco"), oneImage, augment],
+                [rates, Vary("lambda_ms", 0.003, 0.1), Vary("lambda_l1", 1, 30)]
+            ),
+            Tasks.Unpaired => new(
+                Architecture: null,
+                $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}",
+                [
+                    ("objective: divco", "for a plain GAN, write none and remove the next line"),
+                    ("negatives: 4", "images from distant latents, which an image must differ from"),
+                    augment,
+                ],
+                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), Vary("radius", 0.001, 0.1)]
+            ),
+            _ => new(
+                "projection",
+                Average,
+                [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment],
+                [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]
+            ),
+        };
+    }
+
+    private static string Vary(string field, double min, double max) =>
+        $"{field}: {{distribution: log_uniform, min: {min:0.######}, max: {max:0.######}}}";
+}

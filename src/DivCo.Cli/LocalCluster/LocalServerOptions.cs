@@ -1,0 +1,31 @@
+using DivCo.Protocol;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <param name="Executable">For tests: the program to start. Null for divco itself.</param>
+internal sealed record LocalServerOptions(string? Executable, string Name, ResultsFolder Folder, string Devices)
+{
+    public string LogFile => Folder.Log(Name);
+
+    public string ReadyFile => Folder.ReadyFile(Launch is null ? Name : $"{Name}-{Launch}");
+
+    /// <summary>Tells apart commands whose servers have the same name, and which no lock keeps from starting together. Otherwise null.</summary>
+    public string? Launch { get; init; }
+
+    /// <summary>Port of the API and the pages. 0 for any free port.</summary>
+    public int ApiPort { get; init; }
+
+    /// <summary>Port of the gradient exchange. 0 for any free port.</summary>
+    public int ExchangePort { get; init; }
+
+    /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
+    public int? StopAfterStep { get; init; }
+
+    /// <summary>For tests: the server kills itself once at this point (see DIVCO_FAULT_KILL). Null in production.</summary>
+    public string? KillPoint { get; init; }
+
+    /// <summary>Chooses the devices anew for each start. Null to keep <see cref="Devices"/>.</summary>
+    public Func<DeviceChoice>? ChooseDevices { get; init; }
+
+    public IReadOnlyList<string> ExtraArguments { get; init; } = [];
+}

@@ -1,0 +1,7 @@
+namespace DivCo.Cli.Output;
+
+internal enum OutputFormat
+{
+    Text,
+    Json,
+}

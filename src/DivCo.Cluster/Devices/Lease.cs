@@ -1,0 +1,28 @@
+namespace DivCo.Cluster.Devices;
+
+/// <summary>
+/// A group of devices leased to one trial. A new lease has at least as many devices as the trial needs. It can grow and shrink later.
+/// </summary>
+/// <param name="Token">
+/// Number that increases whenever devices are added to a lease. If two leases contain the same device, the lease with the higher token is valid.
+/// </param>
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Devices)
+{
+    /// <summary>The lease's first token. Leases that began earlier are served first.</summary>
+    public long First { get; init; } = Token;
+
+    /// <summary>The smallest number of devices that the trial can train on.</summary>
+    public int Min { get; init; } = Devices.Count;
+
+    /// <summary>True if no other trial gets devices on the servers of this lease.</summary>
+    public bool IsExclusive { get; init; }
+
+    /// <summary>
+    /// True if the lease has lost so many devices that the trial can't train. The remaining devices are idle until the lost devices are replaced.
+    /// </summary>
+    public bool IsShort => Devices.Count < Min;
+
+    /// <summary>Returns true for every token that this lease has had, because the trial might not know the newest token yet.</summary>
+    public bool IsHeldBy(long token) => token >= First && token <= Token;
+}

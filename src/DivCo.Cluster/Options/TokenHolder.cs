@@ -1,0 +1,8 @@
+using DivCo.Protocol;
+
+namespace DivCo.Cluster.Options;
+
+/// <summary>The user or program that a token was created for.</summary>
+/// <param name="Until">The token's expiry time. Null if the token never expires.</param>
+/// <param name="Team">The holder's team. Null if the holder has no team.</param>
+internal sealed record TokenHolder(string Name, AccessRole Role, DateTimeOffset? Until = null, string? Team = null);

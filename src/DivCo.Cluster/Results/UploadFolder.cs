@@ -1,0 +1,169 @@
+using System.Text.RegularExpressions;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Rules;
+
+namespace DivCo.Cluster.Results;
+
+/// <summary>
+/// The folder with the networks and images that clients have sent, each named by its hash. All servers with an API share it, so they change a file
+/// only under its lock. A file stays while a sweep's folder mentions its hash, and for some time after it was last asked for.
+/// </summary>
+internal sealed partial class UploadFolder(string results, TimeProvider time)
+{
+    /// <summary>Time for which unused files stay, so that an interrupted upload can continue.</summary>
+    public static readonly TimeSpan UsualAge = TimeSpan.FromDays(1);
+
+    /// <summary>The same if room is needed. Much longer than a submission takes from <see cref="Renew"/> to writing its sweep.</summary>
+    public static readonly TimeSpan LeastAge = TimeSpan.FromMinutes(10);
+
+    private const int WouldBlock = 11; // errno
+
+    private readonly DirectoryInfo _folder = new(new ResultsLayout(results).Uploads);
+
+    public static bool IsName(string name) =>
+        FileName().Match(name) is { Success: true } match && match.Groups["name"].Value == name;
+
+    /// <summary>Returns the uploads that a spec names: the field, its value, and the name of the file, which needn't be valid.</summary>
+    public static IEnumerable<(string Field, string Value, string Name)> ListNamed(SweepSpec spec)
+    {
+        var networks =
+            from one in NetworkFields.ValuesIn(spec)
+            select (one.Field, one.Value, $"{NetworkFields.HashOf(one.Value)}.pt2");
+        var images =
+            from one in DatasetFields.PathsIn(spec)
+            where DatasetFields.IsUpload(one.Path)
+            select (one.Field, one.Path, UploadName.Split(one.Path).Sha256 + UploadedImages.Ending);
+        return networks.Concat(images);
+    }
+
+    public string PathOf(string name) => Path.Combine(_folder.FullName, name);
+
+    /// <summary>Returns the path of a file while it arrives. Its name reserves the room for all of it.</summary>
+    public string PathOfPart(string name, ulong size) => PathOf($"{name}.{size}.part");
+
+    /// <summary>Takes the lock of a file, until the result is disposed or the process ends. Null if it stays taken for this many seconds.</summary>
+    public async Task<FileStream?> Lock(string name, int seconds, CancellationToken cancel)
+    {
+        _folder.Create();
+        for (var tries = 10 * seconds; tries >= 0; tries--)
+        {
+            try
+            {
+                const FileOptions Removed = FileOptions.DeleteOnClose;
+                return new(PathOf($"{name}.lock"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, 0, Removed);
+            }
+            catch (IOException e) when (e.HResult == WouldBlock)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(100), time, cancel);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Keeps a file, and the packs that it lists, for at least <see cref="LeastAge"/>. Returns false if one of them is missing.</summary>
+    /// <exception cref="StoredFileException">The file is a damaged list.</exception>
+    public async Task<bool> Renew(string name, CancellationToken cancel)
+    {
+        var path = PathOf(name);
+        using var locked = File.Exists(path) ? await Lock(name, seconds: 10, cancel) : null;
+        if (locked is null || !File.Exists(path))
+        {
+            return false;
+        }
+
+        File.SetLastWriteTimeUtc(path, time.GetUtcNow().UtcDateTime);
+        return await StoredFile
+            .ListPacks(path)
+            .ToAsyncEnumerable()
+            .AllAsync(async (pack, stop) => await Renew(pack, stop), cancel);
+    }
+
+    /// <summary>Returns why the files and the parts, once complete, don't fit. Null if they do.</summary>
+    /// <param name="reserve">Bytes of the disk that must stay free.</param>
+    public string? FindShortage(long limit, long reserve)
+    {
+        var files = List();
+        var promised = files.Sum(file =>
+            long.TryParse(file.Match.Groups["size"].Value, out var size) ? size : file.Info.Length
+        );
+        var missing = promised - files.Sum(file => file.Info.Length);
+        var free = new DriveInfo(_folder.FullName).AvailableFreeSpace;
+        return promised switch
+        {
+            _ when promised > limit =>
+                $"all uploads would take {CountText.FormatBytes(promised)}, but --upload-gigabytes allows {CountText.FormatBytes(limit)}",
+            _ when missing + reserve > free =>
+                $"the disk has {CountText.FormatBytes(free)} free, uploads need {CountText.FormatBytes(missing)}, and {CountText.FormatBytes(reserve)} must stay free",
+            _ => null,
+        };
+    }
+
+    /// <summary>Returns the names of the stored networks and lists that some sweeps use.</summary>
+    /// <exception cref="IOException">A sweep's file can't be read, so the answer isn't known.</exception>
+    public HashSet<string> FindUsed(IEnumerable<string> sweepFolders)
+    {
+        var names = List().Select(file => file.Info.Name).Where(IsName).ToLookup(name => name[..name.IndexOf('.')]);
+        HashSet<string> used = [];
+        foreach (
+            var path in sweepFolders
+                .SelectMany(folder => ListMentions(new SweepFolder(folder)))
+                .Where(path => !FolderBounds.IsLink(path))
+        )
+        {
+            try
+            {
+                used.UnionWith(
+                    File.ReadLines(path).SelectMany(line => Hash().Matches(line)).SelectMany(hash => names[hash.Value])
+                );
+            }
+            catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException) { }
+        }
+
+        return used;
+    }
+
+    /// <summary>Deletes the files and parts that no sweep uses, and that nobody has asked for within <paramref name="age"/>.</summary>
+    /// <inheritdoc cref="FindUsed"/>
+    /// <exception cref="StoredFileException">A sweep's list is damaged, so its packs aren't known.</exception>
+    public async Task Collect(TimeSpan age, CancellationToken cancel)
+    {
+        // Fix this time before reading the sweeps. A submission that isn't among them yet has then renewed its files after it, or will miss them.
+        var before = time.GetUtcNow().UtcDateTime - age;
+        var old = List().FindAll(file => file.Info.LastWriteTimeUtc < before);
+        var used =
+            old.Count == 0
+                ? []
+                : FindUsed(Directory.GetDirectories(results).Where(one => Path.GetFileName(one) != "lost+found"));
+        used.UnionWith([.. used.Select(PathOf).SelectMany(StoredFile.ListPacks)]);
+        foreach (var (file, match) in old.Where(file => !used.Contains(file.Info.Name)))
+        {
+            using var locked = await Lock(match.Groups["name"].Value, seconds: 0, cancel);
+            if (locked is not null && file.Extension != ".lock" && File.Exists(file.FullName))
+            {
+                using var open = File.OpenHandle(file.FullName); // makes NFS fetch the time again
+                Deletion.Delete(new StoredUpload(file.FullName, IsNeeded: File.GetLastWriteTimeUtc(open) >= before));
+            }
+        }
+    }
+
+    [GeneratedRegex(@"\A(?<name>[0-9a-f]{64}\.(pt2|pack|images))(\.lock|\.(?<size>[0-9]{1,16})\.part)?\z")]
+    private static partial Regex FileName();
+
+    [GeneratedRegex("[0-9a-f]{64}")]
+    private static partial Regex Hash();
+
+    /// <summary>Lists the files of a sweep that together have every network and every list of packs that it has ever used.</summary>
+    private static string[] ListMentions(SweepFolder sweep) => [sweep.SpecPath, sweep.DatasetPlaces, sweep.Decisions];
+
+    private List<(FileInfo Info, Match Match)> List() =>
+        [
+            .. from file in Directory.Exists(_folder.FullName) ? _folder.GetFiles() : []
+            let match = FileName().Match(file.Name)
+            where match.Success && file.Exists
+            select (file, match),
+        ];
+}

@@ -1,0 +1,3 @@
+namespace DivCo.Cluster.Storage;
+
+internal readonly record struct JournalBatch(long Number, byte[] Content);

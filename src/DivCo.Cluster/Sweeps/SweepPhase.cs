@@ -1,0 +1,10 @@
+namespace DivCo.Cluster.Sweeps;
+
+public enum SweepPhase
+{
+    Running,
+    Stopping,
+    Stopped,
+    Succeeded,
+    Failed,
+}

@@ -1,0 +1,115 @@
+using System.Text.Json.Serialization;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>The coordinator's record of one trial.</summary>
+public sealed record TrialRecord
+{
+    /// <summary>
+    /// Value of <see cref="LastCheckedStep"/> for trials that early stopping never halts, because a user resumed them or started them from a checkpoint.
+    /// </summary>
+    internal const int NeverCheck = int.MaxValue;
+
+    public required int Index { get; init; }
+
+    /// <summary>The trial's values of the parameters that the sweep searches.</summary>
+    public required Struct Parameters { get; init; }
+
+    public int Run { get; init; } = 1;
+
+    public bool Stop { get; init; }
+
+    public TrialPhase Phase { get; init; } = TrialPhase.Queued;
+
+    public string Reason { get; init; } = "";
+
+    /// <summary>
+    /// The trial's last report, without its checkpoints. A fact that is only shown needs no property here. Facts that decisions
+    /// change, such as <see cref="Phase"/> and <see cref="Step"/>, have one, and their values in the report may be out of date.
+    /// </summary>
+    public TrialReport Report { get; init; } = TrialReport.None;
+
+    public int Step { get; init; }
+
+    /// <summary>True if the trial failed because a loss became NaN or infinite. A retry would fail at the same step.</summary>
+    internal bool HasDiverged =>
+        Phase == TrialPhase.Failed && CollapseMetrics.FindNotFinite(Report.Metrics) is not null;
+
+    /// <summary>True if the trial has failed or collapsed, so that its values don't count.</summary>
+    internal bool IsLost => Phase == TrialPhase.Failed || Collapse.Found is not null;
+
+    /// <summary>The checkpoints that are kept, oldest first.</summary>
+    public IReadOnlyList<CheckpointEntry> Checkpoints { get; init; } = [];
+
+    /// <summary>Recent metrics that show whether the trial has collapsed.</summary>
+    public CollapseWatch Collapse { get; init; } = new();
+
+    /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
+    public DateTimeOffset? StartedAt { get; init; }
+
+    /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
+    public DateTimeOffset? EndedAt { get; init; }
+
+    /// <summary>True if a user has allowed the queued trial to start over, in case it can't continue from its checkpoints.</summary>
+    public bool MayStartOver { get; init; }
+
+    /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
+    public uint FirstEpoch { get; init; }
+
+    /// <summary>Why the search chose these parameters, as shown to users.</summary>
+    public string SearchReason { get; init; } = "";
+
+    /// <summary>
+    /// Values of the metrics that the sweep optimizes, at each checkpoint of the trial,
+    /// oldest first. If the sweep has no stopping rule, only the latest values are kept.
+    /// </summary>
+    public IReadOnlyList<StepValues> Values { get; init; } = [];
+
+    /// <summary>The stopping rule's reason for halting the trial or letting it continue, as shown to users.</summary>
+    public string StoppingReason { get; init; } = "";
+
+    /// <summary>Step of the last checkpoint that the stopping rule has evaluated. <see cref="NeverCheck"/> exempts the trial from the rule.</summary>
+    public int LastCheckedStep { get; init; }
+
+    /// <summary>Why the trial is halted before its last step.</summary>
+    public TrialHalt Halt { get; init; }
+
+    /// <summary>Index of the trial whose settings this one repeats with a different seed. Null if it isn't a repeat.</summary>
+    public int? Repeats { get; init; }
+
+    /// <summary>
+    /// True if a user added the trial. Such a trial doesn't count towards limits.max_trials,
+    /// and the search skips no grid point or random sample because of it.
+    /// </summary>
+    public bool IsAddedByUser { get; init; }
+
+    /// <summary>Time in which the trial has trained new steps.</summary>
+    public TimeSpan TrainingTime { get; init; }
+
+    /// <summary>The checkpoint of another trial of this sweep from which this trial started. Null if there is none.</summary>
+    public TrialOrigin? Origin { get; init; }
+
+    /// <summary>
+    /// The last rung at which the stopping rule has evaluated the trial. A rung is a step
+    /// at which the rule compares trials. While the trial is paused, it waits at this rung.
+    /// </summary>
+    public int Rung { get; init; }
+
+    /// <summary>
+    /// The step at which a member of a population pauses for its next comparison. It only changes between two runs. Null if the trial trains to its end.
+    /// </summary>
+    public int? PauseStep { get; init; }
+
+    /// <summary>Number of times that the trial was queued again after a failure.</summary>
+    public int Retries { get; init; }
+
+    /// <summary>True if a user has deleted the trial or its checkpoints. Its values still count, but it never trains again.</summary>
+    public bool IsDeleted { get; init; }
+
+    /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>
+    [JsonIgnore]
+    public TrialSpec? Resolved { get; init; }
+}

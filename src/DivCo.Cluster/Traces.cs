@@ -1,0 +1,22 @@
+using System.Diagnostics;
+
+namespace DivCo.Cluster;
+
+/// <summary>
+/// Traces that continue even after a restart. Grains store the context of a span (W3C Trace Context) with each decision. The process that later
+/// carries out the decision adds its spans to the trace of the original request.
+/// </summary>
+internal static class Traces
+{
+    /// <summary>Starts a span that continues a stored trace. Null if no trace was stored, or if the trace isn't recorded.</summary>
+    /// <param name="trace">The stored value of <see cref="Current"/>.</param>
+    public static Activity? Begin(string name, string? trace, ActivityKind kind = ActivityKind.Internal) =>
+        ActivityContext.TryParse(trace, null, isRemote: true, out var parent)
+        && parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
+            ? ClusterTelemetry.Source.StartActivity(name, kind, parent)
+            : null;
+
+    /// <summary>The current span's context, for storing. Null if there is no recorded span.</summary>
+    public static string? Current =>
+        Activity.Current is { Recorded: true, IdFormat: ActivityIdFormat.W3C } span ? span.Id : null;
+}

@@ -1,0 +1,3 @@
+namespace DivCo.Cluster.Trials;
+
+internal sealed record ReceivedReport(QuorumReport Report, DateTimeOffset At);

@@ -1,0 +1,10 @@
+namespace DivCo.Cluster.Trials;
+
+/// <summary>The two kinds of lines in metrics.jsonl.</summary>
+internal enum LineKind
+{
+    Losses,
+
+    /// <summary>Metrics of a checkpoint. They may come after the losses of later steps, and again when an evaluation adds to them.</summary>
+    Checkpoint,
+}

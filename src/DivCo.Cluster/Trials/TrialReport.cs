@@ -1,0 +1,90 @@
+namespace DivCo.Cluster.Trials;
+
+/// <summary>The report that a trial returns to the coordinator.</summary>
+/// <param name="Proposals">Saved checkpoints that the sweep hasn't recorded yet, oldest first.</param>
+/// <param name="Revision">A number that changes whenever the trial changes.</param>
+/// <param name="FirstEpoch">See <see cref="TrialState.FirstEpoch"/>.</param>
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record TrialReport(
+    int Run,
+    TrialPhase Phase,
+    string Reason,
+    uint Epoch,
+    int Step,
+    Dictionary<string, double> Metrics,
+    IReadOnlyList<string> Devices,
+    IReadOnlyList<CheckpointEntry> Proposals,
+    long Revision,
+    uint FirstEpoch = 0
+)
+{
+    /// <summary>Stands for the report of a trial that hasn't reported yet.</summary>
+    internal static readonly TrialReport None = new(0, TrialPhase.Queued, "", 0, 0, [], [], [], 0);
+
+    /// <summary>Identity of the sweep whose instructions the trial has. Null if it has none.</summary>
+    public string? Identity { get; init; }
+
+    /// <summary>Hash of the settings in these instructions. Null if the trial has none.</summary>
+    public string? TrialHash { get; init; }
+
+    /// <summary>When the trial first trained. Null if it hasn't trained yet.</summary>
+    public DateTimeOffset? StartedAt { get; init; }
+
+    /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
+    public DateTimeOffset? EndedAt { get; init; }
+
+    /// <summary>Why the trial waits, for example for devices or because a disk is full. Empty if it isn't waiting.</summary>
+    public string Waiting { get; init; } = "";
+
+    /// <summary>True if <see cref="Waiting"/> names a problem, such as a full disk. False if the trial only waits for its turn.</summary>
+    public bool HasProblem { get; init; }
+
+    public TrialConflict Conflict { get; init; }
+
+    /// <summary>
+    /// The steps that the trial didn't train in this run, because it reused the results of an earlier trial. Null if there are none.
+    /// </summary>
+    public ReusedSteps? Reused { get; init; }
+
+    /// <inheritdoc cref="TrialState.Remark"/>
+    public string? Remark { get; init; }
+
+    /// <summary>A warning about the trial's settings, with a better value. Null if there is none.</summary>
+    public string? Advice { get; init; }
+
+    /// <summary>Time that the trial has spent in each state until now.</summary>
+    public TrialTimes? Times { get; init; }
+
+    internal static TrialReport Create(TrialState state, TrialStatus status, TrialMetrics metrics, TrialTimes times) =>
+        new(
+            state.Order?.Run ?? 0,
+            state.Phase,
+            status.Reason,
+            state.Quorum.Epoch,
+            metrics.Step,
+            metrics.Latest,
+            [
+                .. state.Quorum.Phase is QuorumPhase.Running or QuorumPhase.Syncing && state.Lease is not null
+                    ? state.Quorum.Members.Select(member => member.Id)
+                    : [],
+            ],
+            state.Proposals,
+            metrics.Revision,
+            state.FirstEpoch
+        )
+        {
+            Identity = state.Order?.Identity,
+            TrialHash = state.Order?.TrialHash,
+            StartedAt = state.StartedAt,
+            EndedAt = state.EndedAt,
+            Waiting = status.Waiting,
+            HasProblem = status.HasProblem,
+            Conflict = status.Conflict,
+            Reused = state.Reused,
+            Remark = state.Remark,
+            Advice = state.Order is { } order
+                ? ContrastMargin.Advise(metrics.MeanContrast.Step, metrics.MeanContrast.Loss, order.Trial)
+                : null,
+            Times = times,
+        };
+}

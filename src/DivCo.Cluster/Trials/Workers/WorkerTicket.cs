@@ -1,0 +1,48 @@
+using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>A trial's right to use a device, and the spec to train.</summary>
+/// <param name="LeaseToken">Token of the trial's lease. If two trials want the device, the one with the higher token gets it.</param>
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record WorkerTicket(
+    string TrialId,
+    string TrialHash,
+    TrialSpec Trial,
+    Resources Resources,
+    long LeaseToken
+)
+{
+    /// <summary>Trace context of the span that started the trial's run. Null if it isn't traced.</summary>
+    public string? Trace { get; init; }
+
+    /// <inheritdoc cref="TrialOrder.Identity"/>
+    public string? Identity { get; init; }
+
+    /// <inheritdoc cref="TrialOrder.PauseStep"/>
+    public int? PauseStep { get; init; }
+
+    /// <inheritdoc cref="DeviceFaults.Hangs"/>
+    public int Hangs { get; init; }
+
+    /// <summary>Returns true if a worker that got this ticket also does what another one asks for.</summary>
+    internal bool HasSameWork(WorkerTicket other) =>
+        TrialId == other.TrialId
+        && Identity == other.Identity
+        && TrialHash == other.TrialHash
+        && PauseStep == other.PauseStep;
+
+    internal SweepClaim? GetClaim(ServerOptions options) =>
+        options.GetClaim(Protocol.TrialId.Parse(TrialId).Sweep, Identity);
+
+    /// <summary>
+    /// Returns true if a device's present trial has to give it to a trial that asks. A newer lease wins. So does any
+    /// lease against an expired one, because the tokens go back if the records are restored from a backup.
+    /// </summary>
+    /// <param name="silence">Time since the present trial last contacted the device.</param>
+    internal static bool MustYield(long presentToken, long askingToken, TimeSpan silence) =>
+        askingToken > presentToken || silence > DevicePoolGrain.RenewalTimeout;
+}

@@ -1,0 +1,4 @@
+namespace DivCo.Protocol;
+
+/// <summary>A folder with a random name that divco created for work in progress.</summary>
+public sealed record WorkingFolder(string Path) : DeletionRequest(Path);

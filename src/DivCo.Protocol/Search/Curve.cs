@@ -1,0 +1,43 @@
+namespace DivCo.Protocol.Search;
+
+/// <summary>The progress of one trial.</summary>
+/// <param name="Steps">Number of steps if nothing stops the trial.</param>
+/// <param name="Values">Scores at the trial's checkpoints, in order. Lower is better.</param>
+public sealed record Curve(int Index, int Steps, IReadOnlyList<(int Step, double Score)> Values)
+{
+    /// <summary>True if the trial failed or collapsed. From then on, its score counts as the worst.</summary>
+    public bool IsLost { get; init; }
+
+    /// <summary>True if the trial has ended, or is being stopped for good.</summary>
+    public bool IsEnded { get; init; }
+
+    /// <summary>True if the trial is paused and may be resumed.</summary>
+    public bool IsPaused { get; init; }
+
+    /// <summary>True if a user decides how long the trial trains. Rules don't halt it, and other trials don't wait for it.</summary>
+    public bool IsManual { get; init; }
+
+    /// <summary>
+    /// The last step at which the trial was compared with others (its last rung). A paused trial was paused at this step.
+    /// </summary>
+    public int Rung { get; init; }
+
+    /// <summary>True if other trials may start from the checkpoint at which this one is paused, because that checkpoint has a finite score.</summary>
+    public bool CanBeCopied => IsPaused && !IsLost && ScoreAt(Rung) < double.PositiveInfinity;
+
+    /// <summary>
+    /// Returns the score at the first checkpoint at or after a step. Null if the trial hasn't reached this step. NaN counts as the worst score.
+    /// </summary>
+    public double? ScoreAt(int step)
+    {
+        foreach (var (at, score) in Values)
+        {
+            if (at >= step)
+            {
+                return double.IsNaN(score) ? double.PositiveInfinity : score;
+            }
+        }
+
+        return IsLost ? double.PositiveInfinity : null;
+    }
+}

@@ -1,0 +1,33 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Protocol.Search;
+
+/// <summary>The information that a stopping rule has.</summary>
+/// <param name="Trials">All trials, sorted by index.</param>
+/// <param name="MinSteps">Steps that a trial makes before it's first compared with others.</param>
+/// <param name="Eta">One in this many trials continues from each rung, which is a step at which trials are compared.</param>
+/// <param name="CheckpointEvery">Trials can be compared and paused at multiples of this many steps.</param>
+public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, int CheckpointEvery)
+{
+    /// <summary>Number of trials that the sweep can still draw.</summary>
+    public int Left { get; init; } = int.MaxValue;
+
+    /// <summary>The first step from <see cref="MinSteps"/> on at which trials can be compared.</summary>
+    public int FirstRung => (MinSteps + CheckpointEvery - 1) / CheckpointEvery * CheckpointEvery;
+
+    /// <param name="spec">A spec with early_terminate, whose defaults are set.</param>
+    public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials)
+    {
+        var rule = spec.EarlyTerminate;
+        var trial = spec.Trial;
+        var isEvaluated = spec
+            .Metrics.Select(metric => metric.Name)
+            .Append(spec.Metric.Name)
+            .Any(MetricNames.IsEvaluated);
+        var every = Math.Max(1, isEvaluated ? trial.Evaluation.Every : trial.Checkpoint.Every);
+        return new Curves(trials, rule.HasMinSteps ? rule.MinSteps : Math.Max(1, trial.Steps / 9), rule.Eta, every)
+        {
+            Left = spec.Limits.MaxTrials - trials.Count,
+        };
+    }
+}

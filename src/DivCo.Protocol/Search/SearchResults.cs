@@ -1,0 +1,20 @@
+namespace DivCo.Protocol.Search;
+
+/// <summary>The information that a search method has when it chooses a trial.</summary>
+/// <param name="Seed">Seed of the sweep.</param>
+/// <param name="Index">Index of the new trial.</param>
+/// <param name="Finished">Trials with a result, sorted by index.</param>
+/// <param name="Running">Trials without a result yet, sorted by index.</param>
+public sealed record SearchResults(ulong Seed, int Index, IReadOnlyList<Result> Finished, IReadOnlyList<Result> Running)
+{
+    /// <summary>Factor that converts a score to the value of the metric: -1 if higher values are better, otherwise 1.</summary>
+    public double Sign { get; init; } = 1;
+
+    /// <summary>
+    /// Number of the first combination of values that no trial has yet. If it's null, method: grid uses the trial's index instead.
+    /// </summary>
+    public long? Combination { get; init; }
+
+    /// <summary>The trials that have just been compared and can be copied. Set only for methods whose new trials continue from the checkpoints of others.</summary>
+    public IReadOnlyList<Member> Population { get; init; } = [];
+}

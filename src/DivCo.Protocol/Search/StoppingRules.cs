@@ -1,0 +1,23 @@
+namespace DivCo.Protocol.Search;
+
+/// <summary>All stopping rules. To add one, write its class and add a row here.</summary>
+public static class StoppingRules
+{
+    public static IReadOnlyList<StoppingRule> All { get; } =
+    [
+        new(
+            "asha",
+            "compares trials at certain steps, pauses all but the best share, and resumes paused ones later",
+            new HalvingRule()
+        ),
+        new(
+            SearchMethods.Population,
+            "replaces the worst fifth by trials that continue from the best; with method: pbt",
+            new PopulationMethod()
+        ),
+        new("median", "stops trials that are worse than the median of the others at the same step", new MedianRule()),
+    ];
+
+    /// <summary>Returns the rule with this name. The name must be valid.</summary>
+    public static IStoppingRule Get(string name) => All.First(rule => rule.Name == name).Rule;
+}

@@ -1,0 +1,40 @@
+using DivCo.Training.Data;
+
+namespace DivCo.Training.Checkpoints;
+
+/// <summary>Facts about a snapshot that aren't in its tensors, for the checkpoint's manifest.</summary>
+/// <param name="TrialId">Id of the trial, such as <c>fashion-tau/3</c>.</param>
+/// <param name="TrialHash">SHA-256 of the resolved trial.</param>
+/// <param name="Epoch">Quorum epoch in which the checkpoint is written.</param>
+/// <param name="HardwareClass">Device model, library version and settings that affect the bits of the weights.</param>
+/// <param name="Metrics">The trial's metrics at this step.</param>
+/// <param name="Trial">
+/// The resolved trial as JSON, for <c>trial.json</c>. With this file, the checkpoint can be used on its own. Null to leave the file out.
+/// </param>
+/// <param name="DatasetSha256">SHA-256 of the training data. Null if unknown.</param>
+/// <param name="ClassNames">Names of the classes, in order. Null if there are none.</param>
+/// <param name="Inexact">True if the trial resumed from a checkpoint with different arithmetic.</param>
+/// <param name="Networks">
+/// Network files exported from PyTorch, by file name: see <see cref="CheckpointFolder.NetworkFile"/>. Null if the trial has none.
+/// </param>
+/// <param name="Preparation">Settings with which the images of an image folder were resized and cropped. Null for other data sets.</param>
+public sealed record CheckpointFacts(
+    string TrialId,
+    string TrialHash,
+    uint Epoch,
+    string HardwareClass,
+    IReadOnlyDictionary<string, double> Metrics,
+    string? Trial = null,
+    string? DatasetSha256 = null,
+    IReadOnlyList<string>? ClassNames = null,
+    bool Inexact = false,
+    IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? Networks = null,
+    ImagePreparation? Preparation = null
+)
+{
+    /// <inheritdoc cref="CheckpointManifest.LabelVectors"/>
+    public IReadOnlyList<float[]>? LabelVectors { get; init; }
+
+    /// <inheritdoc cref="CheckpointManifest.PixelsSha256"/>
+    public string? PixelsSha256 { get; init; }
+}

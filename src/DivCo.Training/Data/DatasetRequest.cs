@@ -1,0 +1,110 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Config;
+
+namespace DivCo.Training.Data;
+
+/// <summary>Settings for opening a data set. Each description starts with the spec field that holds the setting.</summary>
+/// <param name="Name"><c>dataset.name</c>.</param>
+/// <param name="Split">Training or test images.</param>
+/// <param name="ImageSize"><c>model.image_size</c>: height and width in pixels.</param>
+/// <param name="Channels"><c>model.channels</c>.</param>
+/// <param name="DataRoot">Folder with one subfolder for each data set (DIVCO_DATA). Null to look where system packages install data sets.</param>
+public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSize, int Channels, string? DataRoot)
+{
+    /// <summary><c>model.input_channels</c>: channels of the input of a pair. <see cref="Channels"/> unless it's set.</summary>
+    public int InputChannels
+    {
+        get => field > 0 ? field : Channels;
+        init;
+    }
+
+    /// <summary>
+    /// Kind of data that the task needs. Only an <c>image-folder</c> uses this, because its images can be read as classes, pairs or domains. Null for
+    /// classes.
+    /// </summary>
+    public DatasetKind? Kind { get; init; }
+
+    /// <summary><c>dataset.path</c> of an image-folder: absolute, or relative to <see cref="DataRoot"/>.</summary>
+    public string? Path { get; init; }
+
+    /// <summary>
+    /// <c>dataset.load_size</c> of an image-folder: images are resized to this, then cropped to <see cref="ImageSize"/>. Null to resize images
+    /// directly to <see cref="ImageSize"/>.
+    /// </summary>
+    public ImageSize? LoadSize { get; init; }
+
+    /// <summary><c>dataset.flip</c>: true to mirror images at random. Test images are never mirrored.</summary>
+    public bool Flip { get; init; }
+
+    /// <summary>
+    /// <c>dataset.crop</c> of an image-folder: true to use only the centre of each image. Null to crop only if the training images differ in
+    /// size.
+    /// </summary>
+    public bool? Crop { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.HasPatches"/>
+    public bool HasPatches { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.Format"/>
+    public PixelFormat? Format { get; init; }
+
+    /// <inheritdoc cref="DatasetConfig.InputFormat"/>
+    public PixelFormat? InputFormat { get; init; }
+
+    /// <summary><c>dataset.subfolders</c> of an image-folder: true to include images in subfolders of a class's folder.</summary>
+    public bool Subfolders { get; init; }
+
+    /// <summary><c>dataset.held_out</c> of an image-folder: the share of its images that are test images.</summary>
+    public double HeldOut { get; init; }
+
+    /// <summary><c>dataset.direction</c> of an image-folder with pairs: true if image B of each pair is the input and image A the target.</summary>
+    public bool IsReversed { get; init; }
+
+    /// <summary><c>dataset.labels</c> of an image-folder, with its columns. Null if the folders are the classes.</summary>
+    public LabelSource? Labels { get; init; }
+
+    /// <summary>True if the trial has a <c>step</c>. Only then may the images of a pair have different scales.</summary>
+    public bool HasStep { get; init; }
+
+    /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
+    public string? Cache { get; init; }
+
+    /// <summary>Creates the request for the data set of a trial.</summary>
+    public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot) =>
+        Create(config.Task, config.Dataset, config.Model, split, dataRoot) with
+        {
+            HasStep = config.Step is not null,
+        };
+
+    /// <summary>Creates the request for the data set of a trial. The trial may still lack settings that have nothing to do with its images.</summary>
+    public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot) =>
+        Create(trial.Task, DatasetConfig.Parse(trial), TrialSettings.Read<ModelConfig>(trial), split, dataRoot) with
+        {
+            HasStep = trial.HasStep,
+        };
+
+    private static DatasetRequest Create(
+        string task,
+        DatasetConfig dataset,
+        ModelConfig model,
+        Split split,
+        string? dataRoot
+    ) =>
+        new(dataset.Name, split, model.ImageSize, model.Channels, dataRoot)
+        {
+            InputChannels = model.InputChannels,
+            Kind = DatasetKinds.NeededBy(task),
+            Path = dataset.Path,
+            LoadSize = dataset.LoadSize,
+            Crop = dataset.Crop,
+            HasPatches = dataset.HasPatches,
+            Format = dataset.Format,
+            InputFormat = dataset.InputFormat,
+            Subfolders = dataset.Subfolders,
+            HeldOut = dataset.HeldOut,
+            Labels = dataset.Labels,
+            IsReversed = dataset.IsReversed,
+            Flip = dataset.Flip && split == Split.Train,
+        };
+}

@@ -1,0 +1,105 @@
+using DivCo.Protocol;
+using DivCo.Training.Data.Packs;
+
+namespace DivCo.Training.Data.Folders;
+
+/// <summary>Report that shows users which images were found in their folder.</summary>
+/// <param name="Folders">Number of images in each folder, in the order of classes or domains.</param>
+/// <param name="Sizes">Number of images for each width and height, the most frequent first.</param>
+/// <param name="Converted">Number of images that are converted between grey and colour.</param>
+/// <param name="Crop">True if only the centre of each image is used.</param>
+/// <param name="Skipped">Images that can't be used, each with the reason.</param>
+public sealed record FolderReport(
+    IReadOnlyList<KeyValuePair<string, int>> Folders,
+    IReadOnlyList<KeyValuePair<string, int>> Sizes,
+    int Converted,
+    bool Crop,
+    IReadOnlyList<string> Skipped
+)
+{
+    /// <summary>Number of usable images. A pair counts once.</summary>
+    public int Count => Folders.Sum(folder => folder.Value);
+
+    /// <summary>Names of the classes or domains, in the order of <see cref="Folders"/>.</summary>
+    public IReadOnlyList<string> Names { get; init; } = [];
+
+    /// <summary>Number of images with transparent pixels, which are blended with white.</summary>
+    public int Transparent { get; init; }
+
+    /// <summary>Number of animated images, of which only the first frame is used.</summary>
+    public int Animated { get; init; }
+
+    /// <summary>Number of images that are distorted, because they are resized to other proportions without cropping.</summary>
+    public int Squeezed { get; init; }
+
+    /// <summary>Mean share of an image's area that is cut off before resizing.</summary>
+    public double Unseen { get; init; }
+
+    /// <summary>Number of images that are smaller than a patch, and are mirrored at their edges to fill it.</summary>
+    public int Small { get; init; }
+
+    /// <inheritdoc cref="ImageForm.Scales"/>
+    public PairScales? Scales { get; init; }
+
+    /// <summary>Number of a pack's images that every read has to resize. Null for image files, which are resized once.</summary>
+    public int? ResizedInPack { get; init; }
+
+    /// <summary>The values of each image of a sample, A before B. Empty in the report on test images.</summary>
+    public IReadOnlyList<ValueSurvey> Values { get; init; } = [];
+
+    /// <summary>Number of files that should hold two images side by side, but are not wider than high.</summary>
+    public int Narrow { get; init; }
+
+    /// <summary>The table and the columns that the labels come from. Null if the folders are the classes.</summary>
+    public string? Labels { get; init; }
+
+    /// <summary>A warning if the folders that became classes may only store images. Otherwise null.</summary>
+    public string? Doubt { get; init; }
+
+    /// <summary>Number of test images.</summary>
+    public int HeldBack { get; init; }
+
+    /// <summary>Files and folders that aren't used, with the reasons. Empty in the report on test images.</summary>
+    public IReadOnlyList<IgnoredFiles> LeftOut { get; init; } = [];
+
+    /// <summary>Reads a user's folder of images as for training, and reports its content.</summary>
+    /// <exception cref="DatasetException">The folder can't be used for training. The message says why and what to do.</exception>
+    public static FolderReport Create(DatasetRequest request) => Open(request).Report;
+
+    /// <summary>Reads a user's folder of images as for training, and returns the images together with the report.</summary>
+    /// <param name="withPixels">True to also check each image of a pack.</param>
+    /// <inheritdoc cref="Create(DatasetRequest)"/>
+    public static (Dataset Images, FolderReport Report) Open(DatasetRequest request, bool withPixels = false)
+    {
+        var source = ImageFolder.Find(request);
+        var images = source.Open();
+        if (withPixels)
+        {
+            images.CheckPixels();
+        }
+
+        var small = request.HasPatches ? images.Index.Rows.Count(row => !row.Size.Covers(images.Form.Patch)) : 0;
+        var report = images.Facts.Report! with { Small = small, Scales = images.Form.Scales };
+        return (
+            images.ToDataset(),
+            (request.Split, source) switch
+            {
+                (Split.Train, FolderSource folder) => folder.AddOtherFiles(report),
+                (Split.Train, DataPack pack) => pack.AddOtherFiles(
+                    report with
+                    {
+                        Values = pack.Survey(images.Form.Formats),
+                    }
+                ),
+                _ => report,
+            }
+        );
+    }
+
+    internal static KeyValuePair<string, int>[] CountSizes(IEnumerable<ImageSize> sizes) =>
+        [
+            .. from size in sizes.CountBy(size => size)
+            orderby size.Value descending, size.Key.Width, size.Key.Height
+            select KeyValuePair.Create($"{size.Key.Width} x {size.Key.Height}", size.Value),
+        ];
+}

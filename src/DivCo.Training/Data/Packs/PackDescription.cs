@@ -1,0 +1,99 @@
+using System.Text.Json.Serialization;
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data.Folders;
+
+namespace DivCo.Training.Data.Packs;
+
+/// <summary>The meaning of a pack's samples.</summary>
+/// <param name="Names">Names of the classes or domains. Empty for pairs, and with attributes.</param>
+/// <param name="Parts">The images of a sample: two for pairs, none for tensors, otherwise one.</param>
+/// <param name="Attributes">Names of the elements of the vectors. Null if labels are no vectors.</param>
+/// <param name="Vectors">The different vectors of attributes, the most common first. Null without attributes.</param>
+/// <param name="Scales">Null unless the images of a pair differ in size. A row then has the smaller size.</param>
+/// <param name="Streams">Null unless the pack has tensors.</param>
+internal sealed record PackDescription(
+    DatasetKind Kind,
+    IReadOnlyList<string> Names,
+    IReadOnlyList<PixelFormat> Parts,
+    IReadOnlyList<string>? Attributes = null,
+    IReadOnlyList<float[]>? Vectors = null,
+    PairScales? Scales = null,
+    IReadOnlyList<PackStream>? Streams = null
+)
+{
+    /// <summary>Names of the elements of a condition: the attributes, or the classes.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string> ElementNames => Attributes ?? Names;
+
+    /// <summary>Returns the description of 8-bit images.</summary>
+    public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
+        new(kind, names, [.. Enumerable.Repeat(new PixelFormat(channels, PixelFormat.Bytes), CountParts(kind))]);
+
+    public long BytesOf(ImageSize size) => Enumerable.Range(0, Parts.Count).Sum(part => BytesOf(size, part));
+
+    /// <summary>Returns the bytes of one image of a sample.</summary>
+    public long BytesOf(ImageSize size, int part) =>
+        (long)size.Pixels * ScaleOf(part) * ScaleOf(part) * Parts[part].Channels * Parts[part].ValueBytes;
+
+    public long BytesOf(PackRow row) =>
+        Streams?[row.Label] is { } stream ? (long)stream.CountBytes(stream.Sizes[row.Height]) : BytesOf(row.Size);
+
+    public int ScaleOf(int part) => Scales?.OfPart(part) ?? 1;
+
+    /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
+    public Pixels Slice(byte[] sample, PackRow row, int part)
+    {
+        var offset = part == 0 ? 0 : BytesOf(row.Size, part: 0);
+        var size = row.Size.Multiply(ScaleOf(part));
+        return new(size.Width, size.Height, Parts[part], new(sample, (int)offset, (int)BytesOf(row.Size, part)));
+    }
+
+    /// <summary>Returns true if a row has a valid size and label.</summary>
+    public bool Allows(PackRow row)
+    {
+        if (Streams is not null)
+        {
+            return (uint)row.Label < Streams.Count
+                && (uint)row.Height < Streams[row.Label].Sizes.Count
+                && row.Width == 0;
+        }
+
+        return row.Size.Shorter > 0
+            && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
+            && BytesOf(row) <= ImageLimits.MaxSampleBytes
+            && (uint)row.Label < Math.Max(1, Vectors?.Count ?? Names.Count);
+    }
+
+    /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
+    public string? FindFault() =>
+        this switch
+        {
+            _ when Parts.Count != CountParts(Kind) => $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
+            { Scales.IsValid: false } or { Scales: not null, Kind: not DatasetKind.ImagePairs } =>
+                $"has the scales {Scales}; they need kind pairs, a 1, and a factor from 2 to {PairScales.MaxFactor}",
+            { Kind: DatasetKind.Tensors, Streams: not null, Names.Count: 0, Attributes: null, Vectors: null } =>
+                PackStream.FindFault(Streams),
+            { Kind: DatasetKind.Tensors } or { Streams: not null } =>
+                "mixes tensors and images; kind tensors needs streams and no labels, and other kinds have no streams",
+            { Kind: DatasetKind.LabelledImages, Names.Count: 0, Attributes.Count: > 0, Vectors.Count: > 0 }
+                when Vectors.All(vector =>
+                    vector.Length == Attributes.Count && Array.TrueForAll(vector, float.IsFinite)
+                ) => null,
+            not { Attributes: null, Vectors: null } =>
+                "has attributes or vectors that don't fit; they need kind classes, no names, and a finite number in each vector for each attribute",
+            { Kind: DatasetKind.LabelledImages, Names.Count: 0 }
+            or { Kind: DatasetKind.ImagePairs, Names.Count: > 0 }
+            or { Kind: DatasetKind.ImageDomains, Names.Count: not 2 } =>
+                $"has {Names.Count} names; classes need at least one, domains two, and pairs none",
+            _ => null,
+        };
+
+    private static int CountParts(DatasetKind kind) =>
+        kind switch
+        {
+            DatasetKind.Tensors => 0,
+            DatasetKind.ImagePairs => 2,
+            _ => 1,
+        };
+}

@@ -1,0 +1,11 @@
+namespace DivCo.Training.Data;
+
+/// <summary>The two parts of a data set.</summary>
+public enum Split
+{
+    /// <summary>Training images.</summary>
+    Train,
+
+    /// <summary>Test images: used only for evaluation, never for training.</summary>
+    Test,
+}

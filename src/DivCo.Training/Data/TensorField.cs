@@ -1,0 +1,10 @@
+namespace DivCo.Training.Data;
+
+/// <summary>One of the named tensors of a batch.</summary>
+/// <param name="Shape">Shape of one row.</param>
+/// <param name="IsInteger">True for int64, false for float32.</param>
+public sealed record TensorField(string Name, long[] Shape, bool IsInteger)
+{
+    /// <summary>Size of one row.</summary>
+    internal int Bytes => checked((int)Shape.Aggregate(IsInteger ? 8L : 4L, (product, side) => product * side));
+}

@@ -1,0 +1,133 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>Settings for evaluating a trial while it trains, on its own workers. They must be the same on all workers.</summary>
+/// <param name="Every">Number of steps between evaluations, which happen at checkpoints. The last step is always evaluated.</param>
+/// <param name="ImagesPerStep">
+/// Maximum number of images that all workers together generate and evaluate between two steps. It limits how much the evaluation slows down training.
+/// At least one batch of up to 50 images is always computed.
+/// </param>
+/// <param name="Test">The test split.</param>
+/// <param name="CacheFolder">Folder of the real images' features. Several processes can share it.</param>
+public sealed record TrialEvaluation(
+    int Every,
+    int ImagesPerStep,
+    EvaluationSettings Settings,
+    Dataset Test,
+    string CacheFolder
+)
+{
+    internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
+
+    internal static FieldRule NetworkRule => NetworkFields.EvaluationRule;
+
+    /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
+    /// <param name="test">Opens the test split of the trial's data set.</param>
+    /// <param name="cacheFolder">Folder of the real images' features.</param>
+    /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
+    [Setting(
+        "evaluation.every",
+        "Steps between two evaluations; a multiple of checkpoint.every.",
+        Type = typeof(int),
+        Min = 1,
+        Max = 10_000_000,
+        DefaultFrom = nameof(EveryDefault),
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    // The lower limit is the number of images that the generator makes in one call. Above the upper limit, messages between ranks would
+    // become too long.
+    [Setting(
+        "evaluation.images_per_step",
+        "Maximum number of images that are generated and analysed between two steps, over all workers.",
+        Type = typeof(int),
+        Min = 50,
+        Max = 5000,
+        Default = 100,
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    [Setting(
+        "evaluation.features",
+        "Features to compare images by: the built-in ones (ResNet18 for photos), or those of an exported network such as InceptionV3 (relative to the sweep file).",
+        RuleFrom = nameof(NetworkRule),
+        WhenAbsent = NetworkFields.BuiltIn,
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    [Setting(
+        "evaluation.perceptual",
+        "Network for perceptual_diversity: the built-in one (ResNet18 for photos), or an exported network such as LPIPS (relative to the sweep file).",
+        RuleFrom = nameof(NetworkRule),
+        WhenAbsent = NetworkFields.BuiltIn,
+        When = nameof(FieldConditions.Evaluation)
+    )]
+    public static TrialEvaluation? Parse(
+        TrialSpec trial,
+        Func<Dataset> test,
+        string cacheFolder,
+        Func<string, string> networkFile
+    )
+    {
+        return trial.Evaluation is { } evaluation
+            ? new TrialEvaluation(
+                evaluation.Every,
+                evaluation.ImagesPerStep,
+                TrialSettings.Read<EvaluationSettings>(trial) with
+                {
+                    FeatureNetwork = FileOf(evaluation.Features),
+                    PerceptualNetwork = FileOf(evaluation.Perceptual),
+                },
+                test(),
+                cacheFolder
+            )
+            : null;
+
+        string? FileOf(string value) => NetworkFields.IsEvaluationNetwork(value) ? networkFile(value) : null;
+    }
+
+    /// <summary>Tries the exported networks of a trial's evaluation on images of the trial's size, before any training.</summary>
+    /// <param name="trial">A complete trial that names networks by their paths.</param>
+    /// <param name="skipped">Paths to leave out.</param>
+    /// <returns>An error for each network that doesn't fit.</returns>
+    public static IReadOnlyList<Violation> CheckNetworks(
+        TrialSpec trial,
+        IReadOnlySet<string> skipped,
+        ComputeDevice device
+    )
+    {
+        var errors = new List<Violation>();
+        Check("features", trial.Evaluation?.Features, ExportedFeatures.MostFeatures);
+        Check("perceptual", trial.Evaluation?.Perceptual, int.MaxValue);
+        return errors;
+
+        void Check(string field, string? path, int longest)
+        {
+            if (path is null || !NetworkFields.IsEvaluationNetwork(path) || skipped.Contains(path))
+            {
+                return;
+            }
+
+            try
+            {
+                TorchRuntime.Initialise();
+                TorchRuntime.EnterThread();
+                using var _ = new ExportedFeatures(
+                    path,
+                    trial.Model.Channels,
+                    ImageSize.Of(trial.Model.ImageSize),
+                    device,
+                    longest
+                );
+            }
+            catch (EvaluationException e)
+            {
+                errors.Add(new Violation($"trial.evaluation.{field}", e.Message));
+            }
+        }
+    }
+}

@@ -1,0 +1,13 @@
+namespace DivCo.Training.Torch;
+
+/// <summary>One tensor of a network: its name in checkpoints, its shape and its initial values.</summary>
+internal sealed record TensorSpec(string Name, long[] Shape, InitialValue Initial)
+{
+    /// <summary>The way in which updates change a tensor that isn't a parameter. Ignored for parameters.</summary>
+    public StateUpdate Update { get; init; }
+
+    public int Length => checked((int)Elements);
+
+    /// <summary>Number of elements. Unlike <see cref="Length"/>, it doesn't throw if the tensor is too large to create.</summary>
+    public long Elements => Shape.Aggregate(1L, (product, size) => product * size);
+}

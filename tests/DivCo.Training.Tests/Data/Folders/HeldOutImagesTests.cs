@@ -1,0 +1,81 @@
+using System.Text;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+
+namespace DivCo.Training.Tests.Data.Folders;
+
+/// <summary>The split that <c>dataset.held_out</c> makes.</summary>
+public sealed class HeldOutImagesTests : IDisposable
+{
+    private readonly ImageTree _tree = new();
+
+    public void Dispose() => _tree.Dispose();
+
+    [Theory]
+    [InlineData(DatasetKind.LabelledImages, "cats", "dogs", 10)]
+    [InlineData(DatasetKind.ImageDomains, "trainA", "trainB", 10)]
+    [InlineData(DatasetKind.ImagePairs, "A", "B", 5)]
+    public void Each_image_is_in_exactly_one_split(DatasetKind kind, string first, string second, int heldOut)
+    {
+        Add(first, 20);
+        Add(second, 20);
+        var request = Request(kind);
+        var test = List(request with { Split = Split.Test });
+        Assert.Equal(heldOut, test.Count);
+        Assert.Equal(List(request with { HeldOut = 0 }).Order(), List(request).Concat(test).Order());
+
+        var report = FolderReport.Create(request);
+        Assert.Equal((3 * heldOut, heldOut, 0), (report.Count, report.HeldBack, report.LeftOut.Count));
+        Assert.NotEqual(DatasetCatalog.Open(request with { HeldOut = 0 }).Sha256, DatasetCatalog.Open(request).Sha256);
+    }
+
+    [Fact]
+    public void A_rare_class_of_a_table_stays_in_the_training_and_labels_follow_their_images()
+    {
+        Add("all", 9);
+        var rows = Enumerable.Range(0, 9).Select(i => $"{i}.png,{(i == 0 ? "a" : "b")},{i}\n");
+        _tree.Add("t.csv", Encoding.UTF8.GetBytes($"file,kind,number\n{string.Concat(rows)}"));
+        var request = Request(DatasetKind.LabelledImages) with { Split = Split.Test };
+        var classes = (LabelledImages)DatasetCatalog.Open(request with { Labels = new("t.csv", "kind") });
+        Assert.Equal(["b", "b"], Enumerable.Range(0, classes.Count).Select(i => classes.ClassNames[classes.Label(i)]));
+
+        request = request with { Labels = new("t.csv", Attributes: "number") };
+        var vectors = (LabelledImages)DatasetCatalog.Open(request);
+        Assert.Equal(
+            List(request).Select(Path.GetFileName),
+            Enumerable.Range(0, vectors.Count).Select(i => $"{vectors.GetVector(vectors.Label(i))[0]}.png")
+        );
+    }
+
+    [Fact]
+    public void A_new_image_moves_at_most_one_other_to_the_training()
+    {
+        Add("cats", 40);
+        var request = Request(DatasetKind.LabelledImages) with { Split = Split.Test };
+        var before = List(request);
+        _tree.Add("cats/00.png", 99, 4, 4);
+        Assert.InRange(before.Except(List(request)).Count(), 0, 1);
+    }
+
+    [Fact]
+    public void A_folder_with_its_own_test_images_is_refused()
+    {
+        Add("train/cats", 4);
+        Add("test/cats", 1);
+        var error = Assert.Throws<DatasetException>(() => List(Request(DatasetKind.LabelledImages)));
+        Assert.Mentions(error.Message, "dataset.held_out", "0.25", "test images");
+    }
+
+    private DatasetRequest Request(DatasetKind kind) => _tree.Request(kind, 4) with { HeldOut = 0.25 };
+
+    private List<string> List(DatasetRequest request) =>
+        [.. FolderLayout.Read(new FolderTree(_tree.Root), request).Files.Select(file => file.Path)];
+
+    private void Add(string folder, int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            _tree.Add($"{folder}/{i}.png", i, 4, 4);
+        }
+    }
+}
