@@ -1,10 +1,13 @@
 """DivCo's class-conditional step in plain PyTorch, for comparison in tests/gpu.
 
-Measures samples per second in eager mode and with CUDA graphs, first uncompiled and then compiled. Prints one line per mode: name and result.
+Measures samples per second in eager mode and with CUDA graphs, first uncompiled and then compiled.
+Prints one line per mode: name and result.
 All inputs are on the device from the start, and nothing is reported or saved.
-The networks get as many rows as with DivCo's defaults: two images for each condition, and a positive and negatives for one condition in eight.
+The networks get as many rows as with DivCo's defaults: two images for each condition, and a positive and negatives for
+one condition in eight.
 Usage: gpu-step.py WIDTH IMAGE_SIZE BATCH float32|tf32|bf16 SECONDS
 """
+
 import contextlib
 import sys
 import time
@@ -26,9 +29,16 @@ class Generator(nn.Module):
     def __init__(self):
         super().__init__()
         sizes = [latent + classes, *reversed(channels)]
-        self.layers = nn.Sequential(*(
-            nn.Sequential(nn.ConvTranspose2d(inputs, outputs, 4, *((2, 1) if i else (1, 0))), nn.InstanceNorm2d(outputs, affine=True), nn.ReLU())
-            for i, (inputs, outputs) in enumerate(zip(sizes, sizes[1:]))))
+        self.layers = nn.Sequential(
+            *(
+                nn.Sequential(
+                    nn.ConvTranspose2d(inputs, outputs, 4, *((2, 1) if i else (1, 0))),
+                    nn.InstanceNorm2d(outputs, affine=True),
+                    nn.ReLU(),
+                )
+                for i, (inputs, outputs) in enumerate(zip(sizes, sizes[1:]))
+            )
+        )
         self.last = nn.ConvTranspose2d(channels[0], 1, 4, 2, 1)
 
     def forward(self, codes, labels):
@@ -39,9 +49,16 @@ class Discriminator(nn.Module):
     def __init__(self):
         super().__init__()
         sizes = [1 + classes, *channels]
-        self.trunk = nn.Sequential(*(
-            nn.Sequential(nn.Conv2d(inputs, outputs, 4, 2, 1), nn.InstanceNorm2d(outputs, affine=True) if i else nn.Identity(), nn.LeakyReLU(0.2))
-            for i, (inputs, outputs) in enumerate(zip(sizes, sizes[1:]))))
+        self.trunk = nn.Sequential(
+            *(
+                nn.Sequential(
+                    nn.Conv2d(inputs, outputs, 4, 2, 1),
+                    nn.InstanceNorm2d(outputs, affine=True) if i else nn.Identity(),
+                    nn.LeakyReLU(0.2),
+                )
+                for i, (inputs, outputs) in enumerate(zip(sizes, sizes[1:]))
+            )
+        )
         self.last = nn.Conv2d(channels[-1], 1, 4)
 
     def forward(self, images, labels):
@@ -57,7 +74,9 @@ if precision == "float32":
 
 
 def arithmetic():
-    return torch.autocast(device, torch.bfloat16, cache_enabled=False) if precision == "bf16" else contextlib.nullcontext()
+    return (
+        torch.autocast(device, torch.bfloat16, cache_enabled=False) if precision == "bf16" else contextlib.nullcontext()
+    )
 
 
 generator, discriminator = Generator().to(device), Discriminator().to(device)
@@ -65,7 +84,10 @@ head = torch.randn(channels[-1] * 16, features, device=device)
 codes = torch.randn(rows, latent, device=device)
 labels = functional.one_hot(torch.arange(rows, device=device) % classes, classes).float()
 reals = torch.rand(batch, 1, size, size, device=device) * 2 - 1
-of_generator, of_discriminator = (torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True, capturable=True) for net in (generator, discriminator))
+of_generator, of_discriminator = (
+    torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True, capturable=True)
+    for net in (generator, discriminator)
+)
 
 
 def loss_of_discriminator(images):
@@ -75,7 +97,9 @@ def loss_of_discriminator(images):
 
 def loss_of_generator(images):
     logits, trunk = discriminator(images, labels)
-    found = functional.normalize(trunk[judged_rows - contrasted:].flatten(1) @ head).view(negatives + 2, contrasted, features)
+    found = functional.normalize(trunk[judged_rows - contrasted :].flatten(1) @ head).view(
+        negatives + 2, contrasted, features
+    )
     similar = (found[:1] * found[1:]).sum(2) / tau
     return functional.softplus(-logits[:judged_rows]).mean() + (similar.logsumexp(0) - similar[0]).mean()
 

@@ -1,7 +1,8 @@
 """Draws scatter plots as SVG, for claim and fronts. Needs no packages."""
+
 from html import escape
 
-STEPS = [digit * 10 ** power for power in range(-4, 4) for digit in (1, 2, 5)]
+STEPS = [digit * 10**power for power in range(-4, 4) for digit in (1, 2, 5)]
 
 
 class Panel:
@@ -10,17 +11,26 @@ class Panel:
     def __init__(self, points, labels, place=(0, 0, 760, 440), title=""):
         self.left, self.top, self.width, self.height = place[0] + 64, place[1] + 40, place[2] - 80, place[3] - 92
         self.low, self.high = zip(*(self._range([point[axis] for point in points]) for axis in (0, 1)))
-        self.parts = [f'<text x="{self.left}" y="{self.top - 10}" font-weight="bold">{escape(title)}</text>'] if title else []
+        self.parts = (
+            [f'<text x="{self.left}" y="{self.top - 10}" font-weight="bold">{escape(title)}</text>'] if title else []
+        )
         bottom = self.top + self.height
         for axis in (0, 1):
             step = next(step for step in STEPS if (self.high[axis] - self.low[axis]) / step <= 7)
             for tick in range(int(self.low[axis] // step) + 1, int(self.high[axis] // step) + 1):
                 at, text = (self.x, self.y)[axis](tick * step), f"{tick * step:.6g}"
                 self.parts.append(
-                    f'<path d="M{at:.1f} {self.top}V{bottom}" stroke="#eee"/><text x="{at:.1f}" y="{bottom + 18}" text-anchor="middle">{text}</text>' if axis == 0
-                    else f'<path d="M{self.left} {at:.1f}h{self.width}" stroke="#eee"/><text x="{self.left - 8}" y="{at + 4:.1f}" text-anchor="end">{text}</text>')
-        self.parts.append(f'<text x="{self.left + self.width / 2}" y="{bottom + 40}" text-anchor="middle">{escape(labels[0])}</text>'
-                          f'<text transform="translate({self.left - 48} {self.top + self.height / 2}) rotate(-90)" text-anchor="middle">{escape(labels[1])}</text>')
+                    f'<path d="M{at:.1f} {self.top}V{bottom}" stroke="#eee"/><text x="{at:.1f}" y="{bottom + 18}" '
+                    f'text-anchor="middle">{text}</text>'
+                    if axis == 0
+                    else f'<path d="M{self.left} {at:.1f}h{self.width}" stroke="#eee"/><text x="{self.left - 8}" '
+                    f'y="{at + 4:.1f}" text-anchor="end">{text}</text>'
+                )
+        self.parts.append(
+            f'<text x="{self.left + self.width / 2}" y="{bottom + 40}" text-anchor="middle">{escape(labels[0])}</text>'
+            f'<text transform="translate({self.left - 48} {self.top + self.height / 2}) rotate(-90)" '
+            f'text-anchor="middle">{escape(labels[1])}</text>'
+        )
 
     @staticmethod
     def _range(values):
@@ -37,12 +47,24 @@ class Panel:
         return all(low <= value <= high for low, value, high in zip(self.low, point, self.high))
 
     def dots(self, points, colour, radius=2, opacity=0.35):
-        self.parts += [f'<circle cx="{self.x(a):.1f}" cy="{self.y(b):.1f}" r="{radius}" fill="{colour}" opacity="{opacity}"/>' for a, b in points if self.holds((a, b))]
+        self.parts += [
+            f'<circle cx="{self.x(a):.1f}" cy="{self.y(b):.1f}" r="{radius}" fill="{colour}" opacity="{opacity}"/>'
+            for a, b in points
+            if self.holds((a, b))
+        ]
 
 
 def svg(width, height, panels, legend):
     """Returns the whole picture. `legend` maps colours to names."""
-    parts = [f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" font-family="sans-serif" font-size="13" fill="#333">', f'<rect width="{width}" height="{height}" fill="white"/>']
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" font-family="sans-serif" '
+        'font-size="13" fill="#333">',
+        f'<rect width="{width}" height="{height}" fill="white"/>',
+    ]
     room = min(200, (width - 64) // len(legend))
-    parts += [f'<path d="M{64 + room * i} 14h20" stroke="{colour}" stroke-width="4"/><text x="{90 + room * i}" y="18">{escape(name)}</text>' for i, (colour, name) in enumerate(legend.items())]
+    parts += [
+        f'<path d="M{64 + room * i} 14h20" stroke="{colour}" stroke-width="4"/><text x="{90 + room * i}" '
+        f'y="18">{escape(name)}</text>'
+        for i, (colour, name) in enumerate(legend.items())
+    ]
     return "\n".join(parts + [part for panel in panels for part in panel.parts]) + "</svg>\n"

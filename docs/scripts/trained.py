@@ -1,4 +1,5 @@
 """Trains sweeps with divco and reads their results, for the other scripts."""
+
 import datetime
 import json
 import math
@@ -10,13 +11,41 @@ import sys
 PROGRAMS = pathlib.Path(__file__).resolve().parents[2] / "artifacts/divco"
 
 # 97.5 % quantiles of Student's t distribution, for 1, 2, 3... degrees of freedom
-STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160, 2.145, 2.131, 2.120, 2.110, 2.101, 2.093]
+STUDENT = [
+    12.706,
+    4.303,
+    3.182,
+    2.776,
+    2.571,
+    2.447,
+    2.365,
+    2.306,
+    2.262,
+    2.228,
+    2.201,
+    2.179,
+    2.160,
+    2.145,
+    2.131,
+    2.120,
+    2.110,
+    2.101,
+    2.093,
+]
 
 
 def add_options(arguments):
     arguments.add_argument("--devices", default="all", help="like --devices of divco run")
-    arguments.add_argument("--features", help="a .pt2 file with the features for evaluations, such as that of `python -m divco.features --classifier` (default: the built-in ones)")
-    arguments.add_argument("--divco", default=str(PROGRAMS / "divco"), help="the divco program (default: the one that `dotnet build` puts in artifacts/divco)")
+    arguments.add_argument(
+        "--features",
+        help="a .pt2 file with the features for evaluations, "
+        "such as that of `python -m divco.features --classifier` (default: the built-in ones)",
+    )
+    arguments.add_argument(
+        "--divco",
+        default=str(PROGRAMS / "divco"),
+        help="the divco program (default: the one that `dotnet build` puts in artifacts/divco)",
+    )
 
 
 def trials(folder):
@@ -29,26 +58,52 @@ def trials(folder):
 def train(options, name, spec, reuse=False):
     """Trains a sweep, continues it, or does nothing if it has finished. Returns its trials.
 
-    With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same settings.
+    With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same
+    settings.
     """
     results, file = options.results, options.results / f"{name}.yaml"
     if options.features and not isinstance(spec, str) and "evaluation" in (trial := spec["trial"]):
-        spec = spec | {"trial": trial | {"evaluation": trial["evaluation"] | {"features": str(pathlib.Path(options.features).resolve())}}}
-    text = spec if isinstance(spec, str) else json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2) + "\n"
+        spec = spec | {
+            "trial": trial
+            | {"evaluation": trial["evaluation"] | {"features": str(pathlib.Path(options.features).resolve())}}
+        }
+    text = (
+        spec
+        if isinstance(spec, str)
+        else json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2)
+        + "\n"
+    )
     if file.exists() and file.read_text() != text:
         sys.exit(f"{file} was trained with other options; use the same ones, or another folder")
     if (done := trials(results / name)) is not None:
         return done
     results.mkdir(parents=True, exist_ok=True)
     file.write_text(text)
-    divco = subprocess.Popen([options.divco, "run", file, "--id", name, "--results", results, "--devices", options.devices, *([] if reuse else ["--fresh"])])
+    divco = subprocess.Popen(
+        [
+            options.divco,
+            "run",
+            file,
+            "--id",
+            name,
+            "--results",
+            results,
+            "--devices",
+            options.devices,
+            *([] if reuse else ["--fresh"]),
+        ]
+    )
     while True:
         try:
             code = divco.wait()
             break
-        except KeyboardInterrupt:   # divco gets the signal too, and saves a checkpoint
+        except KeyboardInterrupt:  # divco gets the signal too, and saves a checkpoint
             pass
-    return trials(results / name) if code == 0 else sys.exit(f"{name} ended with code {code}; run the same command to continue")
+    return (
+        trials(results / name)
+        if code == 0
+        else sys.exit(f"{name} ended with code {code}; run the same command to continue")
+    )
 
 
 def real_images(options, sweep, samples):
@@ -56,7 +111,22 @@ def real_images(options, sweep, samples):
     file = options.results / f"{sweep}-real-{samples}.json"
     if not file.exists():
         checkpoint = max((options.results / sweep / "trials/0/checkpoints").iterdir())
-        answer = subprocess.run([options.divco, "evaluate", checkpoint, "--real", "--samples", str(samples), "--features", options.features or "auto", "--output", "json"], stdout=subprocess.PIPE, check=True)
+        answer = subprocess.run(
+            [
+                options.divco,
+                "evaluate",
+                checkpoint,
+                "--real",
+                "--samples",
+                str(samples),
+                "--features",
+                options.features or "auto",
+                "--output",
+                "json",
+            ],
+            stdout=subprocess.PIPE,
+            check=True,
+        )
         file.write_bytes(answer.stdout)
     return json.loads(file.read_text())["figures"]
 
@@ -71,7 +141,7 @@ def figures(trial, names):
 
 
 def reports(folder):
-    """Returns the reports of a trial. A trial that failed may have none, or an unfinished last line, which is ignored."""
+    """Returns the reports of a trial. A failed one may have none, or an unfinished last line, which is ignored."""
     file = folder / "metrics.jsonl"
     return [json.loads(line) for line in file.read_text().split("\n")[:-1]] if file.exists() else []
 
@@ -83,13 +153,21 @@ def judged(folder, metric):
 
 def report_times(folder):
     """Returns the time in seconds and the step of each report of a trial's training."""
-    return [(datetime.datetime.fromisoformat(report["at"]).timestamp(), report["step"]) for report in reports(folder) if "samples_per_s" in report["metrics"]]
+    return [
+        (datetime.datetime.fromisoformat(report["at"]).timestamp(), report["step"])
+        for report in reports(folder)
+        if "samples_per_s" in report["metrics"]
+    ]
 
 
 def difference(values, others):
-    """Returns the mean difference between results with the same seeds, and the margin of its 95 % confidence interval (paired t-test)."""
+    """Returns the mean difference between results with the same seeds, and the margin of its 95 % confidence interval
+    (paired t-test).
+    """
     differences = [value - other for value, other in zip(values, others, strict=True)]
-    return statistics.fmean(differences), STUDENT[len(differences) - 2] * statistics.stdev(differences) / math.sqrt(len(differences))
+    return statistics.fmean(differences), STUDENT[len(differences) - 2] * statistics.stdev(differences) / math.sqrt(
+        len(differences)
+    )
 
 
 def spread(values):
@@ -98,8 +176,13 @@ def spread(values):
 
 
 def pace(folder):
-    """Returns a trial's samples per second. Uses the fastest tenth of its reports, in case the machine had other work."""
-    return statistics.quantiles([report["metrics"]["samples_per_s"] for report in reports(folder) if "samples_per_s" in report["metrics"]], n=10)[-1]
+    """Returns a trial's samples per second.
+
+    Uses the fastest tenth of its reports, in case the machine had other work.
+    """
+    return statistics.quantiles(
+        [report["metrics"]["samples_per_s"] for report in reports(folder) if "samples_per_s" in report["metrics"]], n=10
+    )[-1]
 
 
 def row(cells):

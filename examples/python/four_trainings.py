@@ -2,7 +2,8 @@
 
     python four_trainings.py upscaling tokenizer vocoder volumes
 
-upscaling needs scikit-image for its photos, and tokenizer Fashion-MNIST (examples/get-data). The others make their data.
+upscaling needs scikit-image for its photos, and tokenizer Fashion-MNIST (examples/get-data).
+The others make their data.
 """
 
 import pathlib

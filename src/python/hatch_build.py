@@ -1,4 +1,5 @@
 """Adds the program divco and .NET to the wheel. Needs the .NET SDK."""
+
 import pathlib
 import subprocess
 
@@ -7,7 +8,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 class ProgramHook(BuildHookInterface):
     def initialize(self, version, build_data):
-        if version == "editable":       # the package then uses the program that `dotnet build` writes
+        if version == "editable":  # the package then uses the program that `dotnet build` writes
             return
         repository = pathlib.Path(self.root).resolve().parents[1]
         program = repository / "artifacts" / "wheel-program"

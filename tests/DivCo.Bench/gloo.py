@@ -1,4 +1,5 @@
-# One rank of the reference for "divco-bench allreduce": PyTorch's all-reduce with gloo, on one thread. Checks each result.
+# One rank of the reference for "divco-bench allreduce": PyTorch's all-reduce with gloo, on one thread.
+# Checks each result.
 #   python3 gloo.py RANK RANKS PORT BYTES
 # Each input line is a number of operations. The answer is their durations: {"seconds": [...]}.
 import json

@@ -1,8 +1,11 @@
 """The default step of each task in eager PyTorch on a null GPU: the reference of `divco-bench gpu-step`.
 
-Usage: gpu_step.py TASK WIDTH. Each line of input is a number of steps. The answer is the GPU's counters before and after these steps, as JSON.
-The networks have DivCo's layers, and get as many rows. The inputs are ready in pinned memory, and the losses are read every ten steps.
+Usage: gpu_step.py TASK WIDTH. Each line of input is a number of steps.
+The answer is the GPU's counters before and after these steps, as JSON.
+The networks have DivCo's layers, and get as many rows.
+The inputs are ready in pinned memory, and the losses are read every ten steps.
 """
+
 import ctypes
 import os
 import sys
@@ -24,7 +27,9 @@ def upload(tensors):
 
 
 def adam(*networks):
-    return torch.optim.Adam([p for network in networks for p in network.cuda().parameters()], 2e-4, (0.5, 0.999), fused=True)
+    return torch.optim.Adam(
+        [p for network in networks for p in network.cuda().parameters()], 2e-4, (0.5, 0.999), fused=True
+    )
 
 
 def update(optimizer, loss, clip=None):
@@ -68,7 +73,7 @@ class Scales(nn.ModuleList):
 
     def judge(self, reals, fakes):
         both = self.maps(torch.cat([reals, fakes.detach()]))
-        return sum((logits[:len(reals)] - 1).square().mean() + logits[len(reals):].square().mean() for logits in both)
+        return sum((logits[: len(reals)] - 1).square().mean() + logits[len(reals) :].square().mean() for logits in both)
 
 
 class Sum(nn.ModuleList):
@@ -78,9 +83,20 @@ class Sum(nn.ModuleList):
 
 def class_conditional(batch=32, latent=100, classes=10):
     w, few = width, batch // CONTRAST_EVERY
-    up = lambda a, b, *rest: [nn.ConvTranspose2d(a, b, 4, *rest), nn.BatchNorm2d(b), nn.ReLU()]
-    down = lambda a, b: [nn.Conv2d(a, b, 4, 2, 1), nn.BatchNorm2d(b), nn.LeakyReLU(0.2)]
-    generator = nn.Sequential(*up(latent + classes, 4 * w), *up(4 * w, 2 * w, 2, 1), *up(2 * w, w, 2, 1), nn.ConvTranspose2d(w, 1, 4, 2, 1), nn.Tanh())
+
+    def up(a, b, *rest):
+        return [nn.ConvTranspose2d(a, b, 4, *rest), nn.BatchNorm2d(b), nn.ReLU()]
+
+    def down(a, b):
+        return [nn.Conv2d(a, b, 4, 2, 1), nn.BatchNorm2d(b), nn.LeakyReLU(0.2)]
+
+    generator = nn.Sequential(
+        *up(latent + classes, 4 * w),
+        *up(4 * w, 2 * w, 2, 1),
+        *up(2 * w, w, 2, 1),
+        nn.ConvTranspose2d(w, 1, 4, 2, 1),
+        nn.Tanh(),
+    )
     trunk = nn.Sequential(nn.Conv2d(1 + classes, w, 4, 2, 1), nn.LeakyReLU(0.2), *down(w, 2 * w), *down(2 * w, 4 * w))
     last, head = nn.Conv2d(4 * w, 1, 4), torch.randn(64 * w, 128).cuda()
     of_generator, of_discriminator = adam(generator), adam(trunk, last)
@@ -89,12 +105,19 @@ def class_conditional(batch=32, latent=100, classes=10):
 
     def step(_):
         codes, labels, reals = upload(inputs)
-        features = lambda images: trunk(join(images, labels[:len(images)]))
+
+        def features(images):
+            return trunk(join(images, labels[: len(images)]))
+
         images = generator(torch.cat([codes, labels], 1)[:, :, None, None])
-        judged = F.softplus(-last(features(reals))).mean() + F.softplus(last(features(images[:2 * batch].detach()))).mean()
+        judged = (
+            F.softplus(-last(features(reals))).mean() + F.softplus(last(features(images[: 2 * batch].detach()))).mean()
+        )
         loss_d = update(of_discriminator, judged)
         found = features(images)
-        deceived = F.softplus(-last(found[:2 * batch])).mean() + contrast(found[-(NEGATIVES + 2) * few:].flatten(1) @ head)
+        deceived = F.softplus(-last(found[: 2 * batch])).mean() + contrast(
+            found[-(NEGATIVES + 2) * few :].flatten(1) @ head
+        )
         return loss_d, update(of_generator, deceived)
 
     return step
@@ -105,13 +128,28 @@ def paired(latent=8):
     maps = [1, w, 2 * w, 4 * w, 8 * w, 8 * w]
     downs = nn.ModuleList(nn.Conv2d(a + latent, b, 4, 2, 1) for a, b in zip(maps, maps[1:]))
     ups = nn.ModuleList(nn.ConvTranspose2d(maps[i + 1] * (1 if i == 4 else 2), maps[i], 4, 2, 1) for i in range(5))
-    activate = lambda c: [nn.InstanceNorm2d(c), nn.LeakyReLU(0.2)]
-    residual = nn.Sequential(*activate(w), nn.Conv2d(w, w, 3, 1, 1), *activate(w), nn.Conv2d(w, 2 * w, 3, 1, 1), nn.AvgPool2d(2))
+
+    def activate(c):
+        return [nn.InstanceNorm2d(c), nn.LeakyReLU(0.2)]
+
+    residual = nn.Sequential(
+        *activate(w), nn.Conv2d(w, w, 3, 1, 1), *activate(w), nn.Conv2d(w, 2 * w, 3, 1, 1), nn.AvgPool2d(2)
+    )
     block = Sum([residual, nn.Sequential(nn.AvgPool2d(2), nn.Conv2d(w, 2 * w, 1))])
     encoder = nn.Sequential(nn.Conv2d(1, w, 4, 2, 1), block, nn.LeakyReLU(0.2), nn.AvgPool2d(8), nn.Flatten())
     mean, log_variance = nn.Linear(2 * w, latent), nn.Linear(2 * w, latent)
-    patches = lambda c: nn.Sequential(nn.Conv2d(1, c, 4, 2, 1), nn.LeakyReLU(0.2), nn.Conv2d(c, 2 * c, 4, 2, 1), *activate(2 * c),
-                                      nn.Conv2d(2 * c, 4 * c, 4, 1, 1), *activate(4 * c), nn.Conv2d(4 * c, 1, 4, 1, 1))
+
+    def patches(c):
+        return nn.Sequential(
+            nn.Conv2d(1, c, 4, 2, 1),
+            nn.LeakyReLU(0.2),
+            nn.Conv2d(c, 2 * c, 4, 2, 1),
+            *activate(2 * c),
+            nn.Conv2d(2 * c, 4 * c, 4, 1, 1),
+            *activate(4 * c),
+            nn.Conv2d(4 * c, 1, 4, 1, 1),
+        )
+
     first, second = (Scales([patches(w), patches(w // 2)]) for _ in range(2))
     of_generator, of_discriminators = adam(downs, ups, encoder, mean, log_variance), adam(first, second)
     inputs = {rows: pinned((rows, latent), (1, latent), *[(1, 1, 32, 32)] * 3) for rows in (2, NEGATIVES + 3)}
@@ -132,36 +170,94 @@ def paired(latent=8):
         posterior = mean(pooled), log_variance(pooled)
         images = generate(condition.expand(len(codes) + 1, -1, -1, -1), torch.cat([sample(*posterior, noise), codes]))
         encoded, random = images[:1], images[1:3]
-        deceived = first.deceive(encoded) + second.deceive(random) + 10 * F.l1_loss(encoded, target) + 0.01 * divergence(*posterior)
+        deceived = (
+            first.deceive(encoded)
+            + second.deceive(random)
+            + 10 * F.l1_loss(encoded, target)
+            + 0.01 * divergence(*posterior)
+        )
         if contrasts:
             deceived = deceived + contrast(mean(encoder(images[2:])))
-        return update(of_generator, deceived), update(of_discriminators, first.judge(target, encoded) + second.judge(other, random))
+        return update(of_generator, deceived), update(
+            of_discriminators, first.judge(target, encoded) + second.judge(other, random)
+        )
 
     return step
 
 
 def unpaired(latent=8, content_updates=3):
     w, c, both = width, 4 * width, (0, 1)
-    conv = lambda a, b, kernel, stride, pad: nn.Conv2d(a, b, kernel, stride, pad, padding_mode="reflect" if pad else "zeros")
-    normed = lambda a, b, stride=1: [conv(a, b, 3, stride, 1), nn.InstanceNorm2d(b)]
-    residual = lambda n: Sum([nn.Identity(), nn.Sequential(*normed(n, n), nn.ReLU(), *normed(n, n))])
-    blocks = lambda n: nn.Sequential(*(residual(n) for _ in range(3)))
-    halve = lambda a, b: Sum([nn.Sequential(nn.LeakyReLU(0.2), conv(a, a, 3, 1, 1), nn.LeakyReLU(0.2), conv(a, b, 3, 1, 1), nn.AvgPool2d(2)),
-                              nn.Sequential(nn.AvgPool2d(2), nn.Conv2d(a, b, 1))])
-    double = lambda b: nn.Sequential(nn.ConvTranspose2d(2 * b, b, 3, 2, 1, 1), nn.GroupNorm(1, b), nn.ReLU())
+
+    def conv(a, b, kernel, stride, pad):
+        return nn.Conv2d(a, b, kernel, stride, pad, padding_mode="reflect" if pad else "zeros")
+
+    def normed(a, b, stride=1):
+        return [conv(a, b, 3, stride, 1), nn.InstanceNorm2d(b)]
+
+    def residual(n):
+        return Sum([nn.Identity(), nn.Sequential(*normed(n, n), nn.ReLU(), *normed(n, n))])
+
+    def blocks(n):
+        return nn.Sequential(*(residual(n) for _ in range(3)))
+
+    def halve(a, b):
+        return Sum(
+            [
+                nn.Sequential(
+                    nn.LeakyReLU(0.2), conv(a, a, 3, 1, 1), nn.LeakyReLU(0.2), conv(a, b, 3, 1, 1), nn.AvgPool2d(2)
+                ),
+                nn.Sequential(nn.AvgPool2d(2), nn.Conv2d(a, b, 1)),
+            ]
+        )
+
+    def double(b):
+        return nn.Sequential(nn.ConvTranspose2d(2 * b, b, 3, 2, 1, 1), nn.GroupNorm(1, b), nn.ReLU())
+
     shared_content, shared_generator = residual(c), residual(c)
-    contents = nn.ModuleList(nn.Sequential(conv(1, w, 7, 1, 3), nn.LeakyReLU(), *normed(w, 2 * w, 2), nn.ReLU(), *normed(2 * w, c, 2), nn.ReLU(),
-                                           blocks(c), shared_content) for _ in both)
-    attributes = nn.ModuleList(nn.Sequential(conv(1, w, 4, 2, 1), *(halve(i * w, (i + 1) * w) for i in (1, 2, 3)), nn.LeakyReLU(0.2),
-                                             nn.AdaptiveAvgPool2d(1), nn.Flatten(), nn.Linear(c, 2 * latent)) for _ in both)
-    generators = nn.ModuleList(nn.ModuleList([blocks(c + latent), double(2 * w + latent), double(w + latent),
-                                              nn.ConvTranspose2d(w + 2 * latent, 1, 1)]) for _ in both)
-    patches = lambda: nn.Sequential(*(layer for a, b in ((1, w), (w, 2 * w), (2 * w, c)) for layer in (conv(a, b, 4, 2, 1), nn.LeakyReLU())),
-                                    nn.Conv2d(c, 1, 1))
+    contents = nn.ModuleList(
+        nn.Sequential(
+            conv(1, w, 7, 1, 3),
+            nn.LeakyReLU(),
+            *normed(w, 2 * w, 2),
+            nn.ReLU(),
+            *normed(2 * w, c, 2),
+            nn.ReLU(),
+            blocks(c),
+            shared_content,
+        )
+        for _ in both
+    )
+    attributes = nn.ModuleList(
+        nn.Sequential(
+            conv(1, w, 4, 2, 1),
+            *(halve(i * w, (i + 1) * w) for i in (1, 2, 3)),
+            nn.LeakyReLU(0.2),
+            nn.AdaptiveAvgPool2d(1),
+            nn.Flatten(),
+            nn.Linear(c, 2 * latent),
+        )
+        for _ in both
+    )
+    generators = nn.ModuleList(
+        nn.ModuleList(
+            [blocks(c + latent), double(2 * w + latent), double(w + latent), nn.ConvTranspose2d(w + 2 * latent, 1, 1)]
+        )
+        for _ in both
+    )
+
+    def patches():
+        return nn.Sequential(
+            *(layer for a, b in ((1, w), (w, 2 * w), (2 * w, c)) for layer in (conv(a, b, 4, 2, 1), nn.LeakyReLU())),
+            nn.Conv2d(c, 1, 1),
+        )
+
     of_encoded, of_random = (nn.ModuleList(Scales(patches() for _ in range(3)) for _ in both) for _ in range(2))
     of_content = nn.Sequential(nn.Conv2d(c, c, 4), nn.LeakyReLU(), nn.Conv2d(c, 1, 1))
     for_content, for_images = adam(of_content), adam(of_encoded, of_random)
-    for_translation, for_diversity = adam(contents, attributes, shared_generator, generators), adam(contents, shared_generator, generators)
+    for_translation, for_diversity = (
+        adam(contents, attributes, shared_generator, generators),
+        adam(contents, shared_generator, generators),
+    )
     images_in = pinned(*[(1, 1, 32, 32)] * 2 * (content_updates + 1))
     codes_in = {rows: pinned((rows, latent)) for rows in (2, NEGATIVES + 3)}
 
@@ -191,15 +287,35 @@ def unpaired(latent=8, content_updates=3):
             judge_contents(a, b)
 
         own = [encode(d, images[d]) for d in both]
-        made = [generate(d, torch.cat([own[1 - d][0], own[d][0], own[1 - d][0], own[1 - d][0]]), torch.cat([own[d][1], own[d][1], codes[:2]])) for d in both]
+        made = [
+            generate(
+                d,
+                torch.cat([own[1 - d][0], own[d][0], own[1 - d][0], own[1 - d][0]]),
+                torch.cat([own[d][1], own[d][1], codes[:2]]),
+            )
+            for d in both
+        ]
         again = [encode(d, made[d][:1]) for d in both]
         cycled = [generate(d, again[1 - d][0], again[d][1]) for d in both]
-        loss_d = update(for_images, sum(of_encoded[d].judge(images[d], made[d][:1]) + of_random[d].judge(images[2 + d], made[d][2:]) for d in both))
+        loss_d = update(
+            for_images,
+            sum(
+                of_encoded[d].judge(images[d], made[d][:1]) + of_random[d].judge(images[2 + d], made[d][2:])
+                for d in both
+            ),
+        )
         loss_content = judge_contents(own[0][0], own[1][0])
         confusion = [F.softplus(logits).mean() - logits.mean() / 2 for logits in (of_content(own[d][0]) for d in both)]
-        loss_g = update(for_translation, sum(
-            of_encoded[d].deceive(made[d][:1]) + confusion[d] + 10 * (F.l1_loss(made[d][1:2], images[d]) + F.l1_loss(cycled[d], images[d]))
-            + 0.01 * (own[d][0].square().mean() + divergence(*own[d][2])) for d in both))
+        loss_g = update(
+            for_translation,
+            sum(
+                of_encoded[d].deceive(made[d][:1])
+                + confusion[d]
+                + 10 * (F.l1_loss(made[d][1:2], images[d]) + F.l1_loss(cycled[d], images[d]))
+                + 0.01 * (own[d][0].square().mean() + divergence(*own[d][2]))
+                for d in both
+            ),
+        )
 
         random = [generate(d, content(1 - d, images[1 - d]).expand(len(codes), -1, -1, -1), codes) for d in both]
         deceived = sum(of_random[d].deceive(random[d][:2]) for d in both)

@@ -1,4 +1,7 @@
-"""The references of 'divco-bench images'. Each line of input is a JSON list: a function and its arguments. Each answer is a line with its times."""
+"""The references of 'divco-bench images'. Each line of input is a JSON list: a function and its arguments.
+
+Each answer is a line with its times.
+"""
 
 import json
 import multiprocessing
@@ -52,7 +55,9 @@ def first_pass(folder, size, count, cores):
 def feed(folder, size, count, cores):
     """Reads batches of floats through a DataLoader."""
     resize = transforms.Resize(size, transforms.InterpolationMode.BICUBIC)
-    data = datasets.ImageFolder(folder, transforms.Compose([transforms.CenterCrop(384), resize, transforms.PILToTensor()]))
+    data = datasets.ImageFolder(
+        folder, transforms.Compose([transforms.CenterCrop(384), resize, transforms.PILToTensor()])
+    )
     sampler = torch.utils.data.RandomSampler(data, num_samples=count)
     for images, _ in torch.utils.data.DataLoader(data, 32, sampler=sampler, num_workers=cores):
         images.float().div_(127.5).sub_(1)

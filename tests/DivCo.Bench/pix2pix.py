@@ -2,6 +2,7 @@
 
 usage: pix2pix.py FOLDER STEPS [--resume]
 """
+
 import json
 import os
 import statistics

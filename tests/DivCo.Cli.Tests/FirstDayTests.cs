@@ -71,7 +71,9 @@ public sealed class FirstDayTests : IDisposable
     {
         var text = Write("my-photos", "my photos: 1", new(kind, Subfolders: true, images, heldBack));
         var searched = text.Replace("# parameters:", "parameters:").Replace("#   ", "  ").Replace("# limits", "limits");
-        Assert.Equal(2, SweepFile.Parse("f", searched).Spec.Parameters.Count);
+        var search = SweepFile.Parse("f", searched).Spec;
+HashSet<string> expected = search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizer.lr"];
+Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         foreach (var written in (string[])[text, searched])
         {
             var file = SweepFile.Parse("f", written);
@@ -82,8 +84,24 @@ public sealed class FirstDayTests : IDisposable
         }
     }
 
-    [Fact]
-    public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
+    [Theory]
+    [InlineData(0, false, 99)]
+    [InlineData(0.1, false, 50, 50)]
+    [InlineData(0, true, 50, 500)]
+    [InlineData(0.02, false, 25_000, 25_000)]
+    public void Init_holds_out_10_to_1000_images(decimal share, bool areDomains, params int[] images) =>
+        Assert.Equal(share, TrainingRecipe.ChooseHeldOut(images, areDomains));
+
+    [Theory]
+    [InlineData(200, true)]
+    [InlineData(50_000, false)]
+    public void Only_few_images_are_augmented(int images, bool expected)
+    {
+        var size = TrainingSize.Choose("class_conditional", images, 32, 1, hours: 1 / 6.0, onGpu: false);
+        Assert.Equal(expected, TrainingRecipe.HasFewImages(size, images));
+    }
+
+    [Fact] public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
     {
         var photos = Photos.Write(Path.Combine(_folder, "My Photos"));
         var file = Path.Combine(_folder, "sweep.yaml");

@@ -137,13 +137,14 @@ public sealed class StoredFileTests : IDisposable
             Format = new PixelFormat(1, "uint8", Labels: ["0", "7"]),
             InputFormat = new PixelFormat(1, "uint16", Range: [0.5, 4000]),
             Subfolders = true,
+HeldOut = 0.1,
             IsReversed = true,
             Labels = new LabelSource("a b.csv", "kind", "x,y"),
         };
         Assert.Equal(Plain, PackKey.For(Request with { Path = "/a", Flip = true }));
         Assert.Equal(
             "split=test task=paired image_size=32x64 channels=2 input_channels=1 load_size=40x80 crop=false patches=true "
-                + """format=[1,"uint8",null,["0","7"]] input_format=[1,"uint16",[0.5,4000],null] subfolders=true reversed=true """
+                + """format=[1,"uint8",null,["0","7"]] input_format=[1,"uint16",[0.5,4000],null] subfolders=true held_out=0.1 reversed=true """
                 + "labels=\"a b.csv\" class_column=\"kind\" attributes=\"x,y\"",
             PackKey.For(full)
         );

@@ -30,7 +30,7 @@ public sealed class PairedTrialTests
     }
 
     [Theory]
-    [InlineData("mode_seeking", false, 1.0, null)]
+    [InlineData("mode_seeking", false, 0.01, null)]
     [InlineData("latent_regression", false, null, 0.5)]
     [InlineData("none", false, null, null)]
     [InlineData("divco", true, null, null)]

@@ -1,4 +1,5 @@
 """Tests the null GPU itself with PyTorch for CUDA: tests/null-gpu/run PYTHON tests/null-gpu/test_pytorch.py"""
+
 import copy
 import ctypes
 import json
@@ -64,7 +65,9 @@ class GraphTests(NullGpuTest):
 
     def test_two_graphs_in_one_pool_train_like_eager_steps_and_like_the_cpu(self):
         torch.manual_seed(1)
-        network = nn.Sequential(nn.Conv2d(1, 4, 3, bias=False), nn.BatchNorm2d(4), nn.ReLU(), nn.Flatten(), nn.Linear(144, 1))
+        network = nn.Sequential(
+            nn.Conv2d(1, 4, 3, bias=False), nn.BatchNorm2d(4), nn.ReLU(), nn.Flatten(), nn.Linear(144, 1)
+        )
         batches = torch.randn(5, 4, 1, 8, 8)
         on_cpu, eager, graphed = (Training(network, device) for device in ("cpu", "cuda", "cuda"))
         for training, steps in ((on_cpu, batches), (eager, batches), (graphed, batches[:1])):

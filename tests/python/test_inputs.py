@@ -2,10 +2,12 @@
 
     PYTHONPATH=src/python python tests/python/test_inputs.py Run -k table
 
-Each test trains a sweep, and changes the content of one input, which keeps its name, length and modification time. A new sweep must then have
+Each test trains a sweep, and changes the content of one input, which keeps its name, length and modification time.
+A new sweep must then have
 another result. With the id of the first sweep, the command must refuse. A damaged input must always be refused.
 
-`CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep. Every case meets every class.
+`CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
+Every case meets every class.
 The namings take turns, because all combinations would take hours; set DIVCO_TEST_ALL_NAMINGS=1 to try them anyway.
 """
 
@@ -21,15 +23,14 @@ import time
 import unittest
 from collections.abc import Callable
 
+import divco
 import numpy as np
 import PIL.Image
 import torch
-from torch import nn
-
-import divco
 from divco import _program
 from divco.metrics import save_metric
 from divco.networks import save_network
+from torch import nn
 
 SIDE = 32
 IMAGES = torch.linspace(-1, 1, 4 * SIDE * SIDE).view(4, 1, SIDE, SIDE)
@@ -132,7 +133,10 @@ def draw(seed):
 
 
 def images(*folders, count=2, changed):
-    """Returns a writer of a folder of images. In its second variant, the first images of some subfolders are those with the seeds in `changed`."""
+    """Returns a writer of a folder of images.
+
+    In its second variant, the first images of some subfolders are those with the seeds in `changed`.
+    """
 
     def write(path, variant):
         for place, folder in enumerate(folders):
@@ -177,7 +181,9 @@ def write_damaged_pack(path, variant):
 
 
 def replace_content(target, source):
-    """Writes the content of `source` into the existing files of `target`, which keep their names, lengths and modification times."""
+    """Writes the content of `source` into the existing files of `target`, which keep their names, lengths and
+    modification times.
+    """
     if target.is_dir():
         for entry in target.iterdir():
             replace_content(entry, source / entry.name)
@@ -192,7 +198,7 @@ def replace_content(target, source):
 
 @dataclasses.dataclass(frozen=True)
 class Case:
-    """An input of a trial: the field that names it, its file or folder, and a function that writes its variant 0 or 1."""
+    """A trial's input: the field that names it, its file or folder, and a function that writes its variant 0 or 1."""
 
     field: str
     file: str
@@ -269,7 +275,9 @@ class Project:
     changes: dict = dataclasses.field(default_factory=dict)
 
 
-def write_project(folder, trial, parameters={}):
+def write_project(folder, trial, parameters=None):
+    if parameters is None:
+        parameters = {}
     file = folder / "sweep.json"
     spec = {"trial": nest(trial), "parameters": parameters} | ({"method": "grid"} if parameters else {})
     file.write_text(json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "s"}, "spec": spec}))
@@ -277,7 +285,10 @@ def write_project(folder, trial, parameters={}):
 
 
 def create_project(folder, case, naming):
-    """Writes the files of a case, and a sweep that names them. Returns the project, and the path of the content to change."""
+    """Writes the files of a case, and a sweep that names them.
+
+    Returns the project, and the path of the content to change.
+    """
     trial = dict(case.settings)
     for other in case.others:
         other.write(folder / other.file, 0)
@@ -307,7 +318,10 @@ def create_project(folder, case, naming):
 
 
 class Inputs:
-    """The tests for one way to start a sweep. A subclass defines `train`, which returns the id of a sweep that has succeeded."""
+    """The tests for one way to start a sweep.
+
+    A subclass defines `train`, which returns the id of a sweep that has succeeded.
+    """
 
     turn = 0  # decides which naming each case gets
     server = None
@@ -382,10 +396,12 @@ class Inputs:
                 changed = self.create_folder() / content.name
                 case.write(changed, 1)
                 field = "dataset.path" if case.field == "dataset.labels" else case.field
-                self.check(field, project, lambda: replace_content(content, changed), case.is_damage)
+                self.check(field, project, functools.partial(replace_content, content, changed), case.is_damage)
 
     def train_source(self):
-        """Returns a project that starts from a checkpoint, the checkpoint's folder, and the project that has trained it."""
+        """Returns a project that starts from a checkpoint, the checkpoint's folder, and the project that has trained
+        it.
+        """
         source, _ = create_project(self.create_folder(), PHOTOS, "relative")
         id = self.train(source)
         return (

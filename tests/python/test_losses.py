@@ -8,16 +8,15 @@ import pathlib
 import unittest
 
 import torch
+from divco import losses, recipes
+from divco.recipes import augmentation
+from divco.recipes.cycle import ImagePool
+from divco.recipes.tokenizer import Codebook
 from papers import cyclegan
 from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional as F
 from torch.testing import assert_close
-
-from divco import losses, recipes
-from divco.recipes import augmentation
-from divco.recipes.cycle import ImagePool
-from divco.recipes.tokenizer import Codebook
 
 GOLDEN = pathlib.Path(__file__).parents[1] / "DivCo.Training.Tests/Golden/Published/classes-norm-none.safetensors"
 

@@ -6,13 +6,12 @@ PYTHONPATH=src/python python tests/python/test_recipes.py Recipes
 import tempfile
 import unittest
 
+import divco
 import step_peer
 import torch
-from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
-
-import divco
 from divco import losses, models, recipes
 from divco.recipes import networks
+from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
 
 ROWS = 16
 

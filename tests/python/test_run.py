@@ -1,7 +1,8 @@
 """Tests divco.run with the real program. PythonPackageTests runs each class; by hand:
 
-    PYTHONPATH=src/python python tests/python/test_run.py Errors
+PYTHONPATH=src/python python tests/python/test_run.py Errors
 """
+
 import contextlib
 import copy
 import io
@@ -15,13 +16,12 @@ import tempfile
 import unittest
 import unittest.mock
 
+import divco
 import numpy as np
 import PIL.Image
 import torch
-from torch import nn
-
-import divco
 from divco import _modules, _program, metrics
+from torch import nn
 
 PNG = b"\x89PNG"
 SMALL = {"steps": 4, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
@@ -83,7 +83,13 @@ class InFolder(unittest.TestCase):
         torch.manual_seed(0)
 
     def assert_trained(self, before, after):
-        self.assertTrue(all(not torch.equal(one, other) for one, other in zip(before.parameters(), after.parameters()) if one.dim() > 1))
+        self.assertTrue(
+            all(
+                not torch.equal(one, other)
+                for one, other in zip(before.parameters(), after.parameters())
+                if one.dim() > 1
+            )
+        )
 
 
 class Budgets(InFolder):
@@ -108,9 +114,20 @@ class Budgets(InFolder):
 
 
 class ExampleInputs(InFolder):
-    def fit(self, generator, task="class_conditional", inputs={}):
-        """Returns the settings that a generator gets with three classes of colour images, and the shapes of its inputs."""
-        shapes = {"task": task, "image_size": [32, 32], "channels": 3, "input_channels": 3, "latent_dim": 100, "labels": 3, "compares_features": True, "given": []}
+    def fit(self, generator, task="class_conditional", inputs=None):
+        """Returns a generator's settings with three classes of colour images, and the shapes of its inputs."""
+        if inputs is None:
+            inputs = {}
+        shapes = {
+            "task": task,
+            "image_size": [32, 32],
+            "channels": 3,
+            "input_channels": 3,
+            "latent_dim": 100,
+            "labels": 3,
+            "compares_features": True,
+            "given": [],
+        }
         exporter = _modules.Exporter({"model.generator": generator}, inputs)
         model = {path.removeprefix("model."): value for path, value in exporter.fit(shapes).items()}
         return model or None, [list(tensor.shape[1:]) for tensor in exporter._calls["model.generator"].tensors]
@@ -140,7 +157,9 @@ class ExampleInputs(InFolder):
             def forward(self, image, z):
                 return self.layers[0](torch.cat([image, z[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
 
-        self.assertEqual(self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired"), ({"latent_dim": 6}, [[3, 32, 32], [6]]))
+        self.assertEqual(
+            self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired"), ({"latent_dim": 6}, [[3, 32, 32], [6]])
+        )
 
     def test_other_inputs_need_an_example(self):
         class Grid(Network):
@@ -160,7 +179,14 @@ class ExampleInputs(InFolder):
         self.assertTrue(torch.equal(state, torch.get_rng_state()) and not generator.training)
 
     def test_the_order_of_a_pair_follows_the_names_of_the_arguments(self):
-        orders = {"condition, image": True, "input, target": True, "x, cond": False, "fake, source": False, "x, y": None, "img_A, img_B": None}
+        orders = {
+            "condition, image": True,
+            "input, target": True,
+            "x, cond": False,
+            "fake, source": False,
+            "x, y": None,
+            "img_A, img_B": None,
+        }
         for names, expected in orders.items():
             module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
             self.assertIs(_modules._takes_condition_first(module), expected, names)
@@ -177,7 +203,12 @@ class FirstRun(InFolder):
         generator = Generator()
         with unittest.mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
             sweep = divco.run(
-                write_images("photos", "cats", "dogs", "owls"), generator=generator, discriminator=Discriminator(), devices="cpu:1", **SMALL)
+                write_images("photos", "cats", "dogs", "owls"),
+                generator=generator,
+                discriminator=Discriminator(),
+                devices="cpu:1",
+                **SMALL,
+            )
         commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
         self.assertEqual([words[words.index(_program.__file__) + 1] for words in commands], ["shapes", "run"])
         trained = Generator()
@@ -192,11 +223,15 @@ class FirstRun(InFolder):
 
     def test_errors_have_their_fields_and_places(self):
         pathlib.Path("sweep.yaml").write_text(
-            "apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: s}\nspec:\n  resources: {cuda_graphs: False}\n  trial: {tua: 1}\n")
+            "apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: s}\nspec:\n  resources: "
+            "{cuda_graphs: False}\n  trial: {tua: 1}\n"
+        )
         with self.assertRaises(divco.InputError) as raised:
             divco.run("sweep.yaml", stpes=3)
         places = {error.field: (error.file, error.line, error.column) for error in raised.exception.errors}
-        self.assertEqual(places, {"trial.stpes": (None, None, None), "trial.tua": (os.path.abspath("sweep.yaml"), 6, 11)})
+        self.assertEqual(
+            places, {"trial.stpes": (None, None, None), "trial.tua": (os.path.abspath("sweep.yaml"), 6, 11)}
+        )
 
     def test_a_package_without_a_program_takes_the_one_on_the_path(self):
         shutil.copytree(divco.__path__[0], "site/packages/of/divco", ignore=shutil.ignore_patterns("program"))
@@ -207,7 +242,9 @@ class FirstRun(InFolder):
 
         def start(*folders):
             variables = os.environ | {"PYTHONPATH": "site/packages/of", "PATH": os.pathsep.join(folders)}
-            return subprocess.run([sys.executable, "-m", "divco", "explain", "trial.steps"], env=variables, capture_output=True, text=True)
+            return subprocess.run(
+                [sys.executable, "-m", "divco", "explain", "trial.steps"], env=variables, capture_output=True, text=True
+            )
 
         self.assertIn("PATH", start("bin").stderr)
         self.assertIn("trial.steps", start("bin", str(_program.find_program().parent)).stdout)
@@ -244,8 +281,15 @@ class Tasks(InFolder):
     def test_classes_with_own_networks_and_all_that_a_sweep_can_do(self):
         def run():
             return divco.run(
-                "photos", generator=generator, discriminator=discriminator, metrics={"dark": Brightness()}, devices="cpu:1",
-                parameters={"lambda_contra": divco.uniform(0, 1), "tau": np.array([0.1, 1])}, trials=1, **SMALL)
+                "photos",
+                generator=generator,
+                discriminator=discriminator,
+                metrics={"dark": Brightness()},
+                devices="cpu:1",
+                parameters={"lambda_contra": divco.uniform(0, 1), "tau": np.array([0.1, 1])},
+                trials=1,
+                **SMALL,
+            )
 
         write_images("photos", "cats", "dogs", "owls")
         generator, discriminator = Generator(), Discriminator()
@@ -254,7 +298,9 @@ class Tasks(InFolder):
         self.assertEqual(list(sweep.trials()["state"]), ["succeeded"] * 2)
         self.assertEqual(run().id, first.id)
         self.assertEqual(list(sweep[1].history()["loss_g"].dropna().index), [2, 4])
-        self.assertEqual((sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]), (PNG, PNG))
+        self.assertEqual(
+            (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]), (PNG, PNG)
+        )
         self.assertIn("generator.safetensors", [file.name for file in sweep.export("exported")])
         self.assertRaisesRegex(ValueError, "mice", sweep.generate, condition="mice")
         self.assertRaises(LookupError, sweep.__getitem__, 2)
@@ -271,7 +317,13 @@ class Tasks(InFolder):
         generator.spare = nn.Parameter(torch.ones(1))
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
-                write_images("flat", "."), generator=generator, discriminator=discriminator, objective="none", devices="cpu:1", **SMALL)
+                write_images("flat", "."),
+                generator=generator,
+                discriminator=discriminator,
+                objective="none",
+                devices="cpu:1",
+                **SMALL,
+            )
         self.assertRegex(lines.getvalue(), "never get a gradient: spare")
 
         sweep.generate("generated", count=1)
@@ -286,8 +338,14 @@ class Tasks(InFolder):
         generator, discriminator = translator(), nn.Sequential(nn.Conv2d(6, 1, 8, 8))
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
-                write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, metrics={"psnr": metrics.PSNR()}, goal="psnr",
-                devices="cpu:1", **SMALL)
+                write_images("pairs", "A", "B"),
+                generator=generator,
+                discriminator=discriminator,
+                metrics={"psnr": metrics.PSNR()},
+                goal="psnr",
+                devices="cpu:1",
+                **SMALL,
+            )
         self.assertIn("input images and images", lines.getvalue())
         self.assertEqual(sweep.best.value, sweep.best.metrics["psnr"])
 
@@ -301,8 +359,14 @@ class Tasks(InFolder):
         discriminator = Judge(nn.Conv2d(3, 1, 8, 8))
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
-                write_images("pairs", "A", "B"), generator=generator, discriminator=discriminator, lambda_l1=0, optimizer={"weight_decay": 0},
-                devices="cpu:1", **SMALL)
+                write_images("pairs", "A", "B"),
+                generator=generator,
+                discriminator=discriminator,
+                lambda_l1=0,
+                optimizer={"weight_decay": 0},
+                devices="cpu:1",
+                **SMALL,
+            )
         trained = copy.deepcopy(generator)
         sweep.best.load_into(trained, copy.deepcopy(discriminator))
         torch.testing.assert_close(trained[1].state_dict(), generator[1].state_dict(), rtol=0, atol=0)
@@ -316,26 +380,39 @@ class Tasks(InFolder):
 
     def test_two_domains_from_a_file_in_another_folder(self):
         write_images("project/domains", "trainA", "trainB")
-        pathlib.Path("project/sweep.yaml").write_text("""
+        pathlib.Path("project/sweep.yaml").write_text(
+            """
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: no}
-            spec: {trial: {task: unpaired, dataset: {name: image-folder, path: domains}, optimizer: {lr: 1e-3}, steps: 999}}
-        """.replace("\n            ", "\n"))
+            spec: {trial: {task: unpaired, dataset: {name: image-folder, path: domains},
+                optimizer: {lr: 1e-3}, steps: 999}}
+        """.replace("\n            ", "\n")
+        )
         sweep = divco.run("project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
         self.assertEqual((sweep.id[:3], sweep.best.step), ("no-", 4))
         self.assertRaisesRegex(ValueError, "docs/steps.md", divco.run, "project/sweep.yaml", generator=translator())
-        self.assertRaisesRegex(TypeError, "docs/steps.md", divco.run, "project/sweep.yaml", losses={"dark": Brightness()})
+        self.assertRaisesRegex(
+            TypeError, "docs/steps.md", divco.run, "project/sweep.yaml", losses={"dark": Brightness()}
+        )
 
 
 class Interruptions(InFolder):
-    CALL = """divco.run("photos", generator=Generator(), discriminator=Discriminator(), devices="cpu:1", steps=500, batch_size=4, results={!r})"""
+    CALL = (
+        """divco.run("photos", generator=Generator(), discriminator=Discriminator(), """
+        """devices="cpu:1", steps=500, batch_size=4, results={!r})"""
+    )
 
     def interrupt(self, how):
         """Starts the call in another Python, and sends it a signal while it trains. Returns its exit code."""
-        script = f"from test_run import *; signal.signal(signal.SIGINT, signal.default_int_handler); torch.manual_seed(0); {self.CALL.format('results')}"
+        script = (
+            "from test_run import *; signal.signal(signal.SIGINT, signal.default_int_handler); torch.manual_seed(0); "
+            f"{self.CALL.format('results')}"
+        )
         paths = os.pathsep.join([os.path.dirname(__file__), os.path.dirname(divco.__path__[0])])
-        with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE, text=True, env=os.environ | {"PYTHONPATH": paths}) as caller:
+        with subprocess.Popen(
+            [sys.executable, "-c", script], stderr=subprocess.PIPE, text=True, env=os.environ | {"PYTHONPATH": paths}
+        ) as caller:
             for line in caller.stderr:
                 print(line, end="", file=sys.stderr)
                 if "/0 step " in line and " eta " in line:
@@ -361,7 +438,9 @@ class Interruptions(InFolder):
             torch.manual_seed(0)
             with contextlib.redirect_stderr(io.StringIO()) as lines:
                 hashes.append(eval(self.CALL.format(results)).best.weights_sha256)
-            self.assertEqual("/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue(), results == "undisturbed")
+            self.assertEqual(
+                "/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue(), results == "undisturbed"
+            )
         self.assertEqual(hashes[0], hashes[1])
         self.assertEqual(list(pathlib.Path("results").glob("photos-*")), [folder])
 
@@ -370,7 +449,15 @@ class Interruptions(InFolder):
 class Cluster(InFolder):
     def test_images_and_networks_are_sent_and_results_come_back(self):
         def run(**options):
-            return divco.run("photos", generator=generator, parameters={"tau": divco.uniform(0.1, 1)}, trials=1, server=server, **BUILT_IN, **options)
+            return divco.run(
+                "photos",
+                generator=generator,
+                parameters={"tau": divco.uniform(0.1, 1)},
+                trials=1,
+                server=server,
+                **BUILT_IN,
+                **options,
+            )
 
         write_images("photos", "cats", "dogs", "owls")
         server, generator = os.environ["DIVCO_SERVER"], Generator()

@@ -11,16 +11,15 @@ import shutil
 import subprocess
 import unittest
 
+import divco
 import numpy as np
 import PIL.Image
 import torch
+from divco import _program
 from test_inputs import write_project
 from test_run import PNG, InFolder, write_images
 from torch import nn
 from torch.nn import functional
-
-import divco
-from divco import _program
 
 SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "report_every": 2}
 MODES = {"trial": {"dataset": {"name": "modes"}, "model": {"channels": 1, "image_size": 32}}}

@@ -1,4 +1,5 @@
 """Checks the size, the files and the dependencies of the wheel: contents.py WHEEL"""
+
 import email
 import os
 import sys
@@ -8,9 +9,18 @@ PYPI_LIMIT = 100e6
 
 wheel = zipfile.ZipFile(sys.argv[1])
 size, names = os.path.getsize(wheel.filename), wheel.namelist()
-print(f"{os.path.basename(wheel.filename)}: {size / 1e6:.1f} MB, {sum(file.file_size for file in wheel.infolist()) / 1e6:.0f} MB unpacked")
+print(
+    f"{os.path.basename(wheel.filename)}: {size / 1e6:.1f} MB, "
+    f"{sum(file.file_size for file in wheel.infolist()) / 1e6:.0f} MB unpacked"
+)
 assert size < PYPI_LIMIT
-assert {"divco/py.typed", "divco/recipes/cycle.py", "divco/program/libcoreclr.so", "divco/program/resnet18.weights", "divco/program/THIRD-PARTY-NOTICES.txt"} <= set(names)
+assert {
+    "divco/py.typed",
+    "divco/recipes/cycle.py",
+    "divco/program/libcoreclr.so",
+    "divco/program/resnet18.weights",
+    "divco/program/THIRD-PARTY-NOTICES.txt",
+} <= set(names)
 assert not [name for name in names if "CodeAnalysis" in name or "libtorch" in name]
 metadata = email.message_from_bytes(wheel.read(next(name for name in names if name.endswith(".dist-info/METADATA"))))
 assert not [requirement for requirement in metadata.get_all("Requires-Dist") if "torch" in requirement]

@@ -1,4 +1,5 @@
 """Packs a libtorch as a stand-in for PyTorch's wheel, so that pip needs no index: libtorch_wheel.py LIBTORCH FOLDER"""
+
 import pathlib
 import sys
 import zipfile

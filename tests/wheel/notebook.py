@@ -2,6 +2,7 @@
 
 notebook.py NOTEBOOK PYTORCH_VERSION LIBTORCH_VERSION
 """
+
 import json
 import os
 import pathlib
@@ -23,7 +24,8 @@ sweep.generate("generated", condition="disc", count=2)
 latents = load_file("generated/latents.safetensors")["latents"]
 with torch.no_grad():
     ours = (G.eval()(latents, torch.zeros(2, dtype=torch.long)) + 1) * 127.5
-theirs = torch.stack([torch.tensor(np.array(PIL.Image.open(file).convert("L"))) for file in sorted(pathlib.Path("generated").glob("*disc*.png"))])
+files = sorted(pathlib.Path("generated").glob("*disc*.png"))
+theirs = torch.stack([torch.tensor(np.array(PIL.Image.open(file).convert("L"))) for file in files])
 assert theirs.float().std() > 10 and (ours[:, 0] - theirs).abs().max() <= 1
 """
 

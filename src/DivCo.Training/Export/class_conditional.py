@@ -1,4 +1,5 @@
 """PyTorch module for the generator of a class-conditional DivCo.Cluster checkpoint. Requires only torch."""
+
 import json
 import math
 import struct
@@ -14,7 +15,11 @@ def read_safetensors(path):
         header = json.loads(file.read(length))
         data = bytearray(file.read())
     return {
-        name: torch.frombuffer(data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])).reshape(entry["shape"]).clone()
+        name: torch.frombuffer(
+            data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])
+        )
+        .reshape(entry["shape"])
+        .clone()
         for name, entry in header.items()
         if name != "__metadata__"
     }
@@ -29,15 +34,23 @@ class Layer(nn.Module):
     def __init__(self, shape, size, first, norm):
         super().__init__()
         inputs, outputs, *kernel = shape
-        self.conv = nn.ConvTranspose2d(inputs, outputs, kernel) if first else nn.ConvTranspose2d(inputs, outputs, kernel, 2, 1, [side % 2 for side in size])
-        self.norm = {"batch": nn.BatchNorm2d(outputs), "instance": nn.InstanceNorm2d(outputs, affine=True)}.get(norm, nn.Identity())
+        self.conv = (
+            nn.ConvTranspose2d(inputs, outputs, kernel)
+            if first
+            else nn.ConvTranspose2d(inputs, outputs, kernel, 2, 1, [side % 2 for side in size])
+        )
+        self.norm = {"batch": nn.BatchNorm2d(outputs), "instance": nn.InstanceNorm2d(outputs, affine=True)}.get(
+            norm, nn.Identity()
+        )
 
     def forward(self, x):
         return self.norm(self.conv(x))
 
 
 class Generator(nn.Module):
-    """forward(latents [rows, latent_dim], labels [rows] of int64 or [rows, attributes] of float32) -> images [rows, C, H, W] in [-1, 1]."""
+    """forward(latents [rows, latent_dim], labels [rows] of int64 or [rows, attributes] of float32) -> images [rows, C,
+    H, W] in [-1, 1].
+    """
 
     def __init__(self, state, norm, classes, image_size):
         super().__init__()
@@ -46,7 +59,10 @@ class Generator(nn.Module):
         if state["layer2.conv.weight"].shape[2] == 3:  # model.architecture: projection
             self.label_gain = 3
             state = {name: fuse_resize(value) if value.shape[2:] == (3, 3) else value for name, value in state.items()}
-        shapes = [state[f"layer{i}.conv.weight"].shape for i in range(1, 1 + sum(name.endswith("conv.weight") for name in state))]
+        shapes = [
+            state[f"layer{i}.conv.weight"].shape
+            for i in range(1, 1 + sum(name.endswith("conv.weight") for name in state))
+        ]
         self.layers = len(shapes)
         for i, shape in enumerate(shapes, 1):
             size = [side >> (len(shapes) - i) for side in image_size]
@@ -65,4 +81,6 @@ class Generator(nn.Module):
 def load(folder):
     with open(f"{folder}/model.json") as file:
         model = json.load(file)
-    return Generator(read_safetensors(f"{folder}/generator.safetensors"), model["norm"], model["classes"], model["image_size"])
+    return Generator(
+        read_safetensors(f"{folder}/generator.safetensors"), model["norm"], model["classes"], model["image_size"]
+    )

@@ -1,4 +1,5 @@
 """PyTorch module for the modulated U-Net of a DivCo.Cluster checkpoint. Requires only torch."""
+
 import json
 import math
 import struct
@@ -15,7 +16,11 @@ def read_safetensors(path):
         header = json.loads(file.read(length))
         data = bytearray(file.read())
     return {
-        name: torch.frombuffer(data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])).reshape(entry["shape"]).clone()
+        name: torch.frombuffer(
+            data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])
+        )
+        .reshape(entry["shape"])
+        .clone()
         for name, entry in header.items()
         if name != "__metadata__"
     }

@@ -1,4 +1,8 @@
-"""PyTorch module for the generator of a paired DivCo.Cluster checkpoint: a U-Net with the latent at every level. Requires only torch."""
+"""PyTorch module for the generator of a paired DivCo.Cluster checkpoint: a U-Net with the latent at every level.
+
+Requires only torch.
+"""
+
 import json
 import math
 import struct
@@ -15,14 +19,19 @@ def read_safetensors(path):
         header = json.loads(file.read(length))
         data = bytearray(file.read())
     return {
-        name: torch.frombuffer(data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])).reshape(entry["shape"]).clone()
+        name: torch.frombuffer(
+            data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])
+        )
+        .reshape(entry["shape"])
+        .clone()
         for name, entry in header.items()
         if name != "__metadata__"
     }
 
 
 class Generator(nn.Module):
-    """forward(inputs [rows, input_channels, H, W] in [-1, 1], latents [rows, latent_dim]) -> images [rows, C, H, W] in [-1, 1].
+    """forward(inputs [rows, input_channels, H, W] in [-1, 1], latents [rows, latent_dim]) -> images [rows, C, H, W] in
+    [-1, 1].
 
     H and W may be any numbers from 2 ** depth up.
     """

@@ -1,4 +1,8 @@
-"""PyTorch module for the translator of an unpaired DivCo.Cluster checkpoint (DRIT). It combines the content of an image with an attribute of the other domain. Requires only torch."""
+"""PyTorch module for the translator of an unpaired DivCo.Cluster checkpoint (DRIT).
+
+It combines the content of an image with an attribute of the other domain. Requires only torch.
+"""
+
 import json
 import math
 import struct
@@ -15,7 +19,11 @@ def read_safetensors(path):
         header = json.loads(file.read(length))
         data = bytearray(file.read())
     return {
-        name: torch.frombuffer(data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])).reshape(entry["shape"]).clone()
+        name: torch.frombuffer(
+            data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])
+        )
+        .reshape(entry["shape"])
+        .clone()
         for name, entry in header.items()
         if name != "__metadata__"
     }
@@ -26,8 +34,12 @@ class Translator(nn.Module):
 
     def __init__(self, content_encoder, generator):
         super().__init__()
-        self.content_encoder = nn.ParameterDict({name.replace(".", "/"): nn.Parameter(value) for name, value in content_encoder.items()})
-        self.generator = nn.ParameterDict({name.replace(".", "/"): nn.Parameter(value) for name, value in generator.items()})
+        self.content_encoder = nn.ParameterDict(
+            {name.replace(".", "/"): nn.Parameter(value) for name, value in content_encoder.items()}
+        )
+        self.generator = nn.ParameterDict(
+            {name.replace(".", "/"): nn.Parameter(value) for name, value in generator.items()}
+        )
         self.eval()
 
     def forward(self, images, latents, to="b"):
@@ -45,8 +57,13 @@ class Translator(nn.Module):
             x = self.residual(net, f"{to}/block{block}", x)
         for layer in (1, 2):
             name = f"{to}/layer{layer}"
-            x = conv_transpose2d(self.join(x, latents), net[f"{name}/weight"], net[f"{name}/bias"], stride=2, padding=1, output_padding=1)
-            x = layer_norm(x, x.shape[1:]) * net[f"{name}/norm/weight"][:, None, None] + net[f"{name}/norm/bias"][:, None, None]
+            x = conv_transpose2d(
+                self.join(x, latents), net[f"{name}/weight"], net[f"{name}/bias"], stride=2, padding=1, output_padding=1
+            )
+            x = (
+                layer_norm(x, x.shape[1:]) * net[f"{name}/norm/weight"][:, None, None]
+                + net[f"{name}/norm/bias"][:, None, None]
+            )
             x = torch.relu(x)
         return torch.tanh(conv_transpose2d(self.join(x, latents), net[f"{to}/layer3/weight"], net[f"{to}/layer3/bias"]))
 
@@ -56,7 +73,9 @@ class Translator(nn.Module):
 
     @staticmethod
     def convolve(net, layer, x, stride, reflect):
-        return conv2d(pad(x, [reflect] * 4, mode="reflect"), net[f"{layer}/weight"], net[f"{layer}/bias"], stride=stride)
+        return conv2d(
+            pad(x, [reflect] * 4, mode="reflect"), net[f"{layer}/weight"], net[f"{layer}/bias"], stride=stride
+        )
 
     @staticmethod
     def join(maps, latents):
@@ -64,4 +83,6 @@ class Translator(nn.Module):
 
 
 def load(folder):
-    return Translator(read_safetensors(f"{folder}/content_encoder.safetensors"), read_safetensors(f"{folder}/generator.safetensors"))
+    return Translator(
+        read_safetensors(f"{folder}/content_encoder.safetensors"), read_safetensors(f"{folder}/generator.safetensors")
+    )

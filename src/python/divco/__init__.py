@@ -5,7 +5,8 @@
     sweep = divco.run("photos", generator=G, discriminator=D, parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)
     sweep.best.load_into(G)
 
-The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs them.
+The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs
+them.
 """
 
 import importlib

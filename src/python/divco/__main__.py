@@ -1,4 +1,5 @@
 """`python -m divco` is the command `divco`, for environments that aren't on the path."""
+
 from ._program import main
 
 main()

@@ -1,4 +1,8 @@
-"""Exports the modules that `divco.run` gets. It finds example inputs by calling each network with the forms that divco can give it."""
+"""Exports the modules that `divco.run` gets.
+
+It finds example inputs by calling each network with the forms that divco can give it.
+"""
+
 import contextlib
 import dataclasses
 import hashlib
@@ -22,12 +26,18 @@ from .networks import save_network
 
 _ROWS = 4
 _FIRST_LAYERS = 4
-_LARGER_SIDES = (64, 128, 256, 512)     # for generators that halve an image too often for the suggested size
+_LARGER_SIDES = (64, 128, 256, 512)  # for generators that halve an image too often for the suggested size
 _LATENT_ATTRIBUTES = ("latent_dim", "z_dim", "dim_z", "nz")
 _LABEL_NAME = re.compile(r"label|class|cond|^(c|y)$")
 _LATENT_NAME = re.compile(r"latent|noise|^z$")
-# How strongly the name of an argument suggests the input image of a pair, or else the judged image. The first match counts.
-_PAIR_NAMES = {r"cond|source|src|label|seg|semantic|mask|sketch|edge|^c$": 2, r"target|tgt|output|fake|generated": -2, r"^inp": 1, r"image|img": -1}
+# How strongly the name of an argument suggests the input image of a pair, or else the judged image.
+# The first match counts.
+_PAIR_NAMES = {
+    r"cond|source|src|label|seg|semantic|mask|sketch|edge|^c$": 2,
+    r"target|tgt|output|fake|generated": -2,
+    r"^inp": 1,
+    r"image|img": -1,
+}
 _WEIGHTED = (nn.Linear, nn.Conv2d, nn.ConvTranspose2d)
 
 
@@ -48,7 +58,9 @@ class _Call(NamedTuple):
 
 
 class Exporter:
-    """Holds the modules by the path of their field, such as model.generator, and the user's example inputs by name, such as generator."""
+    """Holds the modules by the path of their field, such as model.generator, and the user's example inputs by name,
+    such as generator.
+    """
 
     def __init__(self, modules: Mapping[str, nn.Module], inputs: Mapping[str, Any]):
         self._modules, self._given = modules, inputs
@@ -57,14 +69,24 @@ class Exporter:
             if not isinstance(module, nn.Module):
                 raise TypeError(f"{_name(field)}: expected an instance of torch.nn.Module, found {module!r}")
         if unknown := inputs.keys() - set(map(_name, modules)):
-            raise ValueError(f"inputs: there is no module {', '.join(sorted(unknown))}; expected {', '.join(map(_name, modules))}")
+            raise ValueError(
+                f"inputs: there is no module {', '.join(sorted(unknown))}; expected {', '.join(map(_name, modules))}"
+            )
 
     def fit(self, shapes: Json) -> Json:
-        """Takes the result of `divco shapes`. Returns the fields in which the generator differs from it, unless the user has set them."""
+        """Takes the result of `divco shapes`.
+
+        Returns the fields in which the generator differs from it, unless the user has set them.
+        """
         data = self._data = _Data.read(shapes)
         if "model.generator" not in self._modules:
             return {}
-        calls = _list_generator_calls(self._modules["model.generator"], data, "model.latent_dim" in shapes["given"], "model.image_size" in shapes["given"])
+        calls = _list_generator_calls(
+            self._modules["model.generator"],
+            data,
+            "model.latent_dim" in shapes["given"],
+            "model.image_size" in shapes["given"],
+        )
         call, images = self._find("model.generator", calls, returns_images=True)
         channels, *size = images.shape[1:]
         found: Json = {"model.latent_dim": call.latent_dim} if call.latent_dim not in (None, data.latent_dim) else {}
@@ -80,10 +102,15 @@ class Exporter:
     def save(self, store: pathlib.Path, features: str | None) -> dict[str, str]:
         """Exports all modules into `store`, and returns the paths of their files by field. Call `fit` first."""
         data, files = self._data, {}
-        examples = {"generated": data.images(), "real": -data.images(), "latents": _random(data.latent_dim), "condition": data.conditions()[0].tensor}
+        examples = {
+            "generated": data.images(),
+            "real": -data.images(),
+            "latents": _random(data.latent_dim),
+            "condition": data.conditions()[0].tensor,
+        }
         store.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=store) as folder:
-            for field, module in self._modules.items():     # networks come first
+            for field, module in self._modules.items():  # networks come first
                 file = pathlib.Path(folder, f"{_name(field)}.pt2")
                 if field.endswith("generator"):
                     save_network(module, self._calls[field].tensors, file)
@@ -91,18 +118,30 @@ class Exporter:
                     call, outputs = self._find(field, _list_discriminator_calls(module, data))
                     needs_features = data.compares_features and isinstance(outputs, Tensor)
                     layer = features or (_find_last_layer(module, call) if needs_features else None)
-                    is_reversed = data.task == "paired" and len(call.inputs) == 2 and _choose_pair_order(_name(field), module)
+                    is_reversed = (
+                        data.task == "paired" and len(call.inputs) == 2 and _choose_pair_order(_name(field), module)
+                    )
                     with _reversing_inputs(module) if is_reversed else contextlib.nullcontext():
                         save_network(module, call.tensors[::-1] if is_reversed else call.tensors, file, features=layer)
                 else:
-                    numbers = [one.tensor for call in self._calls.values() for one in call.inputs if one.role == "class numbers"]
-                    given = examples | ({"condition": numbers[0]} if numbers else {}) | self._given.get(_name(field), {})
+                    numbers = [
+                        one.tensor
+                        for call in self._calls.values()
+                        for one in call.inputs
+                        if one.role == "class numbers"
+                    ]
+                    given = (
+                        examples | ({"condition": numbers[0]} if numbers else {}) | self._given.get(_name(field), {})
+                    )
                     save_metric(module, file, **given)
                 files[field] = str(_keep(file, store))
         return files
 
     def _find(self, field: str, calls: Iterable[_Call], returns_images: bool = False) -> tuple[_Call, Any]:
-        """Returns the first of the calls that works, and its outputs. Shows the call, because the user didn't choose it."""
+        """Returns the first of the calls that works, and its outputs.
+
+        Shows the call, because the user didn't choose it.
+        """
         name, module = _name(field), self._modules[field]
         if name in self._given:
             calls = [_Call(tuple(_Input("given", tensor) for tensor in _parity._copied(tuple(self._given[name]))))]
@@ -111,10 +150,14 @@ class Exporter:
             for call in calls:
                 try:
                     outputs = module(*_parity._copied(call.tensors))
-                    if returns_images and not (isinstance(outputs, Tensor) and outputs.dim() == 4 and len(outputs) == len(call.tensors[0])):
+                    if returns_images and not (
+                        isinstance(outputs, Tensor) and outputs.dim() == 4 and len(outputs) == len(call.tensors[0])
+                    ):
                         raise ValueError("it doesn't return images [rows, channels, height, width]")
                 except Exception as error:
-                    if not failures or isinstance(failures[0][1], TypeError):       # a wrong number of inputs explains nothing
+                    if not failures or isinstance(
+                        failures[0][1], TypeError
+                    ):  # a wrong number of inputs explains nothing
                         failures = [(call, error)]
                     continue
                 if name not in self._given:
@@ -122,10 +165,15 @@ class Exporter:
                 self._calls[field] = call
                 return call, outputs
         call, cause = failures[0]
-        advice = "" if name in self._given else f"; if it takes other inputs, give an example: inputs={{{name!r}: (tensor, ...)}}"
+        advice = (
+            ""
+            if name in self._given
+            else f"; if it takes other inputs, give an example: inputs={{{name!r}: (tensor, ...)}}"
+        )
         raise ValueError(
             f"{name}: found no inputs that work, such as {_describe(module, call)}: {cause}\n"
-            f"check model={{'image_size': ..., 'channels': ..., 'latent_dim': ...}} and the number of classes{advice}") from cause
+            f"check model={{'image_size': ..., 'channels': ..., 'latent_dim': ...}} and the number of classes{advice}"
+        ) from cause
 
 
 @dataclasses.dataclass(frozen=True)
@@ -148,8 +196,9 @@ class _Data:
             channels=shapes["channels"],
             input_channels=shapes["input_channels"],
             latent_dim=shapes["latent_dim"],
-            classes=shapes["labels"] or 1,      # unknown if only the servers have the images
-            compares_features=shapes["compares_features"])
+            classes=shapes["labels"] or 1,  # unknown if only the servers have the images
+            compares_features=shapes["compares_features"],
+        )
 
     def change(self, fields: Json) -> "_Data":
         """Returns a copy with the sizes that `Exporter.fit` has found."""
@@ -161,7 +210,8 @@ class _Data:
             channels=channels,
             input_channels=self.input_channels if self.task == "paired" else channels,
             latent_dim=latent_dim,
-            compares_features=self.compares_features and latent_dim > 0)
+            compares_features=self.compares_features and latent_dim > 0,
+        )
 
     def images(self) -> Tensor:
         return _random(self.channels, *self.size)
@@ -175,7 +225,9 @@ class _Data:
         return [vector, _Input("class numbers", numbers), *maps]
 
 
-def _list_generator_calls(module: nn.Module, data: _Data, is_latent_given: bool, is_size_given: bool) -> Iterator[_Call]:
+def _list_generator_calls(
+    module: nn.Module, data: _Data, is_latent_given: bool, is_size_given: bool
+) -> Iterator[_Call]:
     names = _list_arguments(module)
     dims = [data.latent_dim] if is_latent_given else _guess_latent_dims(module, data)
     if data.task == "class_conditional":
@@ -183,7 +235,9 @@ def _list_generator_calls(module: nn.Module, data: _Data, is_latent_given: bool,
         for is_single, dim in itertools.product((False, True), dims):
             latents = _list_forms("latents", _random(dim), None)
             yield from (_Call((one,), dim) for one in latents if is_single)
-            yield from (_Call(inputs, dim) for inputs in _arrange(latents, data.conditions(), is_reversed, is_joined=is_single))
+            yield from (
+                _Call(inputs, dim) for inputs in _arrange(latents, data.conditions(), is_reversed, is_joined=is_single)
+            )
         return
 
     is_reversed = bool(names and _LATENT_NAME.search(names[0]))
@@ -192,24 +246,39 @@ def _list_generator_calls(module: nn.Module, data: _Data, is_latent_given: bool,
         if not is_latent_given or data.latent_dim == 0:
             yield _Call((images[0],), 0)
         for is_joined, dim in itertools.product((False, True), filter(None, dims)):
-            yield from (_Call(inputs, dim) for inputs in _arrange(images, _list_forms("latents", _random(dim), size), is_reversed, is_joined))
+            yield from (
+                _Call(inputs, dim)
+                for inputs in _arrange(images, _list_forms("latents", _random(dim), size), is_reversed, is_joined)
+            )
 
 
 def _list_discriminator_calls(module: nn.Module, data: _Data) -> Iterator[_Call]:
     images = [_Input("images", data.images()), _Input("images", data.images().flatten(1))]
     if data.task == "paired":
-        yield from map(_Call, _arrange(images, data.conditions(), bool(_takes_condition_first(module)), is_joined=False))
-        yield from map(_Call, _arrange(data.conditions(), images, is_reversed=False, is_joined=True))       # as the trainer joins them
+        yield from map(
+            _Call, _arrange(images, data.conditions(), bool(_takes_condition_first(module)), is_joined=False)
+        )
+        yield from map(
+            _Call, _arrange(data.conditions(), images, is_reversed=False, is_joined=True)
+        )  # as the trainer joins them
     elif data.task == "class_conditional":
         names = _list_arguments(module)
         for is_joined in (False, True):
-            yield from map(_Call, _arrange(images, data.conditions(), bool(names and _LABEL_NAME.search(names[0])), is_joined))
+            yield from map(
+                _Call, _arrange(images, data.conditions(), bool(names and _LABEL_NAME.search(names[0])), is_joined)
+            )
     yield from (_Call((one,)) for one in images)
 
 
 def _takes_condition_first(module: nn.Module) -> bool | None:
-    """Returns True if a discriminator of pairs takes the input image before the judged one. None if the names of its arguments don't say."""
-    scores = [next((score for words, score in _PAIR_NAMES.items() if re.search(words, name.lower())), 0) for name in _list_arguments(module)[:2]]
+    """Returns True if a discriminator of pairs takes the input image before the judged one.
+
+    None if the names of its arguments don't say.
+    """
+    scores = [
+        next((score for words, score in _PAIR_NAMES.items() if re.search(words, name.lower())), 0)
+        for name in _list_arguments(module)[:2]
+    ]
     return scores[0] > scores[1] if len(scores) == 2 and abs(scores[0] - scores[1]) >= 2 else None
 
 
@@ -218,7 +287,9 @@ def _choose_pair_order(name: str, module: nn.Module) -> bool:
     is_reversed = _takes_condition_first(module)
     if is_reversed is None:
         write_remark(
-            f"{name}: it gets the generated or real image first, and the input image second; for the other order, name its arguments (condition, image)")
+            f"{name}: it gets the generated or real image first, and the input image second; for the other order, "
+            "name its arguments (condition, image)"
+        )
     return bool(is_reversed)
 
 
@@ -231,10 +302,13 @@ def _reversing_inputs(module: nn.Module) -> Iterator[None]:
         yield
 
 
-def _arrange(firsts: list[_Input], seconds: list[_Input], is_reversed: bool, is_joined: bool) -> Iterator[tuple[_Input, ...]]:
+def _arrange(
+    firsts: list[_Input], seconds: list[_Input], is_reversed: bool, is_joined: bool
+) -> Iterator[tuple[_Input, ...]]:
     """Yields each pair of forms, as two inputs or joined into one.
 
-    A network that joins its inputs accepts them in either order, so only the names of its arguments can show that they are reversed.
+    A network that joins its inputs accepts them in either order, so only the names of its arguments can show that they
+    are reversed.
     """
     for first, second in itertools.product(firsts, seconds):
         if not is_joined:
@@ -250,13 +324,19 @@ def _list_forms(role: str, vectors: Tensor, size: list[int] | None) -> list[_Inp
 
 
 def _guess_latent_dims(module: nn.Module, data: _Data) -> list[int]:
-    """Returns likely numbers of latents: an attribute with a usual name, or the inputs of an early layer, with or without the condition's."""
+    """Returns likely numbers of latents: an attribute with a usual name, or the inputs of an early layer, with or
+    without the condition's.
+    """
     layers = [layer for layer in module.modules() if isinstance(layer, _WEIGHTED)][:_FIRST_LAYERS]
     widths = [layer.in_features if isinstance(layer, nn.Linear) else layer.in_channels for layer in layers]
     conditions = [0, data.classes if data.task == "class_conditional" else data.input_channels]
     conditions += [layer.embedding_dim for layer in module.modules() if isinstance(layer, nn.Embedding)][:1]
-    conditions += [layer.out_features for layer in layers if isinstance(layer, nn.Linear) and layer.in_features == data.classes]
-    guesses = [getattr(module, name, None) for name in _LATENT_ATTRIBUTES] + [width - taken for width in widths for taken in conditions]
+    conditions += [
+        layer.out_features for layer in layers if isinstance(layer, nn.Linear) and layer.in_features == data.classes
+    ]
+    guesses = [getattr(module, name, None) for name in _LATENT_ATTRIBUTES] + [
+        width - taken for width in widths for taken in conditions
+    ]
     return [dim for dim in dict.fromkeys(dim for dim in [*guesses, data.latent_dim] if isinstance(dim, int)) if dim > 0]
 
 
@@ -266,21 +346,29 @@ def _find_last_layer(module: nn.Module, call: _Call) -> str | None:
     with _parity._borrowed(module), torch.inference_mode(False), torch.enable_grad():
         for name, layer in module.named_modules():
             if name and isinstance(layer, _WEIGHTED):
-                layer.register_forward_pre_hook(lambda _, inputs, name=name: called.append(name) if inputs[0].requires_grad else None)
+                layer.register_forward_pre_hook(
+                    lambda _, inputs, name=name: called.append(name) if inputs[0].requires_grad else None
+                )
         module(*_parity._copied(call.tensors))
     if called:
-        write_remark(f"the features of {type(module).__name__} are the inputs of its layer {called[-1]!r}; to use another layer, name it in features=")
+        write_remark(
+            f"the features of {type(module).__name__} are the inputs of its layer {called[-1]!r}; "
+            "to use another layer, name it in features="
+        )
     return called[-1] if called else None
 
 
 def _keep(file: pathlib.Path, store: pathlib.Path) -> pathlib.Path:
-    """Moves an exported file into the store, unless an earlier export of the same graph and weights is there. Returns its path there.
+    """Moves an exported file into the store, unless an earlier export of the same graph and weights is there.
 
-    Two exports of one module differ in their bytes, because they mention addresses and files. divco would take them for different networks.
+    Returns its path there.
+
+    Two exports of one module differ in their bytes, because they mention addresses and files. divco would take them for
+    different networks.
     """
     digest = _hash_export(file)
     kept = store / digest[:32] / file.name
-    with contextlib.suppress(Exception):        # it's missing, or damaged in any way
+    with contextlib.suppress(Exception):  # it's missing, or damaged in any way
         if _hash_export(kept) == digest:
             return kept
     kept.parent.mkdir(exist_ok=True)
@@ -295,7 +383,9 @@ def _hash_export(file: pathlib.Path) -> str:
             if not name.endswith("serialization_id") and "/sample_inputs/" not in name:
                 content = archive.read(name)
                 if name.endswith("/models/model.json") or name == "step.json":
-                    content = json.dumps(json.loads(content, object_hook=lambda fields: fields | {"metadata": None})).encode()
+                    content = json.dumps(
+                        json.loads(content, object_hook=lambda fields: fields | {"metadata": None})
+                    ).encode()
                 digest.update(name.encode() + hashlib.sha256(content).digest())
     return digest.hexdigest()
 
@@ -312,7 +402,8 @@ def _list_arguments(module: nn.Module) -> list[str]:
 def _describe(module: nn.Module, call: _Call) -> str:
     names = itertools.chain(_list_arguments(module), itertools.repeat("_"))
     shapes = (", ".join(["rows", *map(str, one.tensor.shape[1:])]) for one in call.inputs)
-    return f"{type(module).__name__}({', '.join(f'{name}: {one.role} [{shape}]' for one, shape, name in zip(call.inputs, shapes, names))})"
+    inputs = (f"{name}: {one.role} [{shape}]" for one, shape, name in zip(call.inputs, shapes, names))
+    return f"{type(module).__name__}({', '.join(inputs)})"
 
 
 def _random(*shape: int) -> Tensor:

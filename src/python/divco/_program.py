@@ -68,7 +68,8 @@ class Answer:
 
 
 def find_program() -> pathlib.Path:
-    """Returns the program: the one in the wheel, or else the one that was built in the repository, or else the first one on the PATH.
+    """Returns the program: the one in the wheel, or else the one that was built in the repository, or else the first
+    one on the PATH.
 
     Raises FileNotFoundError if there is none.
     """
@@ -96,7 +97,8 @@ def main() -> NoReturn:
     except FileNotFoundError as error:
         sys.exit(f"divco: {error}")
 
-    # The program uses the PyTorch of the first python3 on the path. In its hints, it calls itself divco if its folder is on the path.
+    # The program uses the PyTorch of the first python3 on the path.
+    # In its hints, it calls itself divco if its folder is on the path.
     folders = [os.path.dirname(sys.executable), *os.get_exec_path()]
     if not (program.parent / "python3").exists():
         folders.insert(0, str(program.parent))
@@ -105,7 +107,10 @@ def main() -> NoReturn:
 
 
 def to_options(**options: object) -> list[str]:
-    """Returns the words for a command line. True is a flag, a list repeats the option, and None and False leave it out."""
+    """Returns the words for a command line.
+
+    True is a flag, a list repeats the option, and None and False leave it out.
+    """
     words = []
     for name, value in options.items():
         for one in value if isinstance(value, (list, tuple)) else [value]:
@@ -132,7 +137,9 @@ def to_json(value: object, field: str) -> str:
         if hasattr(other, "tolist"):  # NumPy and PyTorch
             return other.tolist()
         advice = "; to train with other modules, write a step, as docs/steps.md shows" if callable(other) else ""
-        raise TypeError(f"{field}: expected a number, a text, a list or a dictionary, found {type(other).__name__}{advice}")
+        raise TypeError(
+            f"{field}: expected a number, a text, a list or a dictionary, found {type(other).__name__}{advice}"
+        )
 
     return json.dumps(value, default=convert, ensure_ascii=False)
 
@@ -156,11 +163,13 @@ def execute(
 ) -> Answer:
     """Runs a command, and passes each line of JSON to `on_result` and each message, except errors, to `on_remark`.
 
-    After KeyboardInterrupt, waits until the program has saved its work, and raises it again. A second one ends the program at once.
+    After KeyboardInterrupt, waits until the program has saved its work, and raises it again.
+    A second one ends the program at once.
     """
     find_program()
 
-    # In its own session, the program gets no Ctrl-C. With ours it would have two signals, and would quit without saving.
+    # In its own session, the program gets no Ctrl-C.
+    # With ours it would have two signals, and would quit without saving.
     process = subprocess.Popen(
         [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
         stdin=subprocess.PIPE,
@@ -222,9 +231,12 @@ def _read_message(line: str) -> Message:
 
 
 def _stop_with_caller() -> None:
-    """Starts a process that stops this one when the caller's pipe closes. So trials save and stop if a notebook's kernel is restarted.
+    """Starts a process that stops this one when the caller's pipe closes.
 
-    PR_SET_PDEATHSIG wouldn't do: it sends a signal for each thread of the caller, and the second one ends the program without saving.
+    So trials save and stop if a notebook's kernel is restarted.
+
+    PR_SET_PDEATHSIG wouldn't do: it sends a signal for each thread of the caller, and the second one ends the program
+    without saving.
     """
     program = os.getpid()
     if os.fork() == 0:

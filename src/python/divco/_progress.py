@@ -1,4 +1,5 @@
 """Shows a running sweep: as a table and a picture in a notebook, and as the program's lines anywhere else."""
+
 import base64
 import html
 import math
@@ -10,7 +11,7 @@ from typing import Any
 from ._program import Json, Message, write_remark
 
 _MOST_ROWS = 20
-_TABLE_PAUSE, _PICTURE_PAUSE = 1, 5     # seconds between two updates
+_TABLE_PAUSE, _PICTURE_PAUSE = 1, 5  # seconds between two updates
 _ENDED = ("stopped", "succeeded", "failed")
 
 
@@ -34,14 +35,26 @@ class Progress:
         has_ended = read_state(status) in _ENDED
         if has_ended or now > self._table_at + _TABLE_PAUSE:
             self._table_at = now
-            self._draw("table", {"text/html": render_table(sweep), "text/plain": f"{sweep['id']} {read_state(status)}: {status['reason']}"})
+            self._draw(
+                "table",
+                {
+                    "text/html": render_table(sweep),
+                    "text/plain": f"{sweep['id']} {read_state(status)}: {status['reason']}",
+                },
+            )
 
         trial = min((trial for trial in status["trials"] if trial["sample"]), key=_order, default=None)
         if trial and trial["sample"] != self._sample and (has_ended or now > self._picture_at + _PICTURE_PAUSE):
             self._picture_at = now
             if png := self._fetch_picture(trial):
                 self._sample = trial["sample"]
-                self._draw("caption", {"text/plain": f"trial {read_index(trial)}, {trial['sample'].rpartition('/')[2].removesuffix('.png')}"})
+                self._draw(
+                    "caption",
+                    {
+                        "text/plain": f"trial {read_index(trial)}, "
+                        f"{trial['sample'].rpartition('/')[2].removesuffix('.png')}"
+                    },
+                )
                 self._draw("picture", {"image/png": base64.b64encode(png).decode()})
 
     def _draw(self, name: str, content: Json) -> None:
@@ -57,7 +70,12 @@ def render_table(sweep: Json) -> str:
     """Returns HTML with the state of a sweep, its running trials and its best ones."""
     status, searched = sweep["status"], sorted(sweep["spec"]["parameters"])
     columns = [*_choose_parts(sweep), *_choose_losses(sweep)]
-    rows = [_render_row("th", ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"], *columns]), ""])]
+    rows = [
+        _render_row(
+            "th",
+            ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"], *columns]), ""],
+        )
+    ]
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
         parameters, metrics = read_parameters(trial), trial["metrics"]
         values = [*map(parameters.get, searched), trial.get("value"), *map(metrics.get, columns)]
@@ -68,20 +86,39 @@ def render_table(sweep: Json) -> str:
             label += " (best)"
         elif read_index(trial) in status.get("tied", []):
             label += " (tied)"
-        rows.append(_render_row("td", [label, read_state(trial), f"{trial['step']}/{trial['steps']}", bar, *map(_format, values), _format(remark)]))
-    return f"<p><b>{_format(sweep['id'])}</b> {read_state(status)}: {_format(status['reason'])}</p><table>{''.join(rows)}</table>"
+        rows.append(
+            _render_row(
+                "td",
+                [
+                    label,
+                    read_state(trial),
+                    f"{trial['step']}/{trial['steps']}",
+                    bar,
+                    *map(_format, values),
+                    _format(remark),
+                ],
+            )
+        )
+    return (
+        f"<p><b>{_format(sweep['id'])}</b> {read_state(status)}: "
+        f"{_format(status['reason'])}</p><table>{''.join(rows)}</table>"
+    )
 
 
 def _choose_parts(sweep: Json) -> list[str]:
     """Returns the parts of the default metric and the diversity, if trials have reported them."""
-    reported = {name for trial in sweep["status"]["trials"] for name in trial["metrics"]} - {sweep["spec"]["metric"]["name"]}
+    reported = {name for trial in sweep["status"]["trials"] for name in trial["metrics"]} - {
+        sweep["spec"]["metric"]["name"]
+    }
     return [name for name in ("realism_gap", "fit_gap", "diversity") if name in reported]
 
 
 def _choose_losses(sweep: Json) -> list[str]:
     if "step" not in sweep["spec"]["trial"] | sweep["spec"]["parameters"]:
         return ["loss_d", "loss_g"]
-    return sorted({name for trial in sweep["status"]["trials"] for name in trial["metrics"] if name.startswith("loss_")})
+    return sorted(
+        {name for trial in sweep["status"]["trials"] for name in trial["metrics"] if name.startswith("loss_")}
+    )
 
 
 def read_state(status: Json) -> str:
@@ -96,7 +133,10 @@ def read_index(trial: Json) -> int:
 
 def read_parameters(trial: Json) -> Json:
     """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
-    return {path: value.partition("@sha256:")[0] if isinstance(value, str) else value for path, value in sorted(trial["parameters"].items())}
+    return {
+        path: value.partition("@sha256:")[0] if isinstance(value, str) else value
+        for path, value in sorted(trial["parameters"].items())
+    }
 
 
 def _order(trial: Json) -> tuple[bool, float]:

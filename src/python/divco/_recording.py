@@ -185,7 +185,10 @@ class Recorder(TorchDispatchMode):
         return tensor.requires_grad or tensor in self.differentiable
 
     def follow_grad_mode(self) -> None:
-        """Notes whether gradients are on. PyTorch switches them off in an autograd.Function, but we differentiate it."""
+        """Notes whether gradients are on.
+
+        PyTorch switches them off in an autograd.Function, but we differentiate it.
+        """
         if torch.is_inference_mode_enabled():
             self._grad_mode = False
         elif torch._C._is_fwd_grad_enabled():

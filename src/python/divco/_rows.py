@@ -1,4 +1,5 @@
 """Exports a module for batches of any size."""
+
 import logging
 
 import torch
@@ -9,7 +10,7 @@ from torch.utils._pytree import tree_map_only
 from . import _parity
 
 PRIME_ROWS = 67
-ROUND_ROWS = 960                                        # the usual sizes of groups divide it
+ROUND_ROWS = 960  # the usual sizes of groups divide it
 
 
 def export(module, arguments, file, roles):
@@ -22,7 +23,8 @@ def export(module, arguments, file, roles):
         if not _takes(module, arguments, PRIME_ROWS):
             raise ValueError(
                 f"{type(module).__name__} takes rows only in groups, as minibatch deviation does; "
-                "make it take any number of rows, or write a step, as docs/steps.md shows") from error
+                "make it take any number of rows, or write a step, as docs/steps.md shows"
+            ) from error
 
     # With this dimension, torch.export accepts conditions on the number of rows. So compare with another number too.
     example = _with_rows(arguments, 2)
@@ -43,7 +45,9 @@ def _takes(module, arguments, count):
     log = logging.getLogger(FakeTensorMode.__module__)  # it logs each shape that doesn't fit
     arguments = _parity._copied(arguments)
     with _parity._borrowed(module), FakeTensorMode(allow_non_fake_inputs=True):
-        given = tree_map_only(torch.Tensor, lambda tensor: torch.zeros(count, *tensor.shape[1:], dtype=tensor.dtype), arguments)
+        given = tree_map_only(
+            torch.Tensor, lambda tensor: torch.zeros(count, *tensor.shape[1:], dtype=tensor.dtype), arguments
+        )
         was_disabled, log.disabled = log.disabled, True
         try:
             module(*given[0], **given[1])

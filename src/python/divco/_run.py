@@ -1,4 +1,7 @@
-"""Turns the arguments of `divco.run` into a command line. The program combines and checks the settings, and names the sweep."""
+"""Turns the arguments of `divco.run` into a command line.
+
+The program combines and checks the settings, and names the sweep.
+"""
 
 from __future__ import annotations
 
@@ -59,32 +62,42 @@ def run(
 ) -> Sweep:
     """Trains a sweep, and returns it when it has ended. Your modules stay as they are.
 
-    If you interrupt the call, the trials save checkpoints; on a cluster, they train on. The same call then continues the sweep.
-    It's the same call if the settings are the same, and the content of the modules, images, labels and other files. Otherwise, a new sweep trains.
+    If you interrupt the call, the trials save checkpoints; on a cluster, they train on.
+    The same call then continues the sweep.
+    It's the same call if the settings are the same, and the content of the modules, images, labels and other files.
+    Otherwise, a new sweep trains.
 
     Args:
-        source: A folder of images or a pack, which gets the task and the settings of `divco init`. Or a sweep file, or a dictionary with its content.
+        source: A folder of images or a pack, which gets the task and the settings of `divco init`.
+            Or a sweep file, or a dictionary with its content.
             With `step`, also a Dataset whose rows are dictionaries or tuples of tensors; see docs/packs.md.
         step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
         generator, discriminator: Your own networks in DivCo's step. By default, the built-in ones.
         metrics: Your own metrics by name.
-        parameters: The fields of the trial to search, by path, such as "optimizer.lr". Each has a list of values or a range, such as `log_uniform`.
+        parameters: The fields of the trial to search, by path, such as "optimizer.lr".
+            Each has a list of values or a range, such as `log_uniform`.
         trials: The most trials to train.
-        goal: The metric that decides which trial is the best, or several. Your own one needs an attribute `goal`, "maximize" or "minimize".
-            A step has such an attribute for its metrics, as in {"psnr": "maximize"}. The first of them is its default goal.
+        goal: The metric that decides which trial is the best, or several. Your own one needs an attribute `goal`,
+            "maximize" or "minimize".
+            A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
+            The first of them is its default goal.
         inputs: Example inputs with 2 rows or more, if `run` can't work them out: {"generator": (latents, labels)}.
             For a metric, give the examples by name: {"mine": {"condition": labels}}.
-        features: For the discriminator; see `divco.networks.save_network`. By default, the last linear layer or convolution.
+        features: For the discriminator; see `divco.networks.save_network`.
+            By default, the last linear layer or convolution.
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
         results: The folder in which the sweep gets its folder.
-        devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4". By default, all GPUs, or else CPU threads.
+        devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
+            By default, all GPUs, or else CPU threads.
         server: The address of a cluster, which gets the images and the networks. For TLS, set DIVCO_CA and DIVCO_TOKEN.
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
-        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr": 1e-4}`. None removes a field.
+        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
+            1e-4}`. None removes a field.
 
     Raises:
-        InputError: The settings, the images or the networks can't be trained. This ValueError lists all errors, also in its attribute `errors`.
+        InputError: The settings, the images or the networks can't be trained.
+            This ValueError lists all errors, also in its attribute `errors`.
         ValueError: A module can't be exported.
         FileNotFoundError: `source` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.

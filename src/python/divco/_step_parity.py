@@ -131,7 +131,8 @@ class Comparison:
         except RuntimeError as error:
             raise ExportError(
                 f"{self._step.locate(method)}: the saved step can't compute its gradients: {error}\n"
-                "It has one backward pass, at the end. So clone a tensor before you change it in place or through .data."
+                "It has one backward pass, at the end. "
+                "So clone a tensor before you change it in place or through .data."
             ) from error
 
         self.trained.update(name for name, weight in weights.items() if weight.grad is not None)

@@ -1,4 +1,5 @@
 """Sweeps and their trials. Each method runs a command of the program."""
+
 from __future__ import annotations
 
 import contextlib
@@ -35,12 +36,16 @@ class Picture:
 class Sweep:
     """A sweep in a folder of results, or on a cluster. `sweep[3]` is one of its trials.
 
-    Its methods raise the program's messages: as InputError, a ValueError, for wrong arguments, as LookupError for something that doesn't exist,
+    Its methods raise the program's messages: as InputError, a ValueError, for wrong arguments, as LookupError for
+    something that doesn't exist,
     as ConnectionError if the cluster doesn't answer, and otherwise as RuntimeError.
     """
 
     def __init__(self, sweep: AnyPath, *, server: str | None = None, devices: str | None = None, progress: bool = True):
-        """Opens a sweep by its folder, such as "results/photos-3fa9c1", or with `server` by its id. `devices` and `progress` are as for `run`."""
+        """Opens a sweep by its folder, such as "results/photos-3fa9c1", or with `server` by its id.
+
+        `devices` and `progress` are as for `run`.
+        """
         self._locate(sweep, server, devices, progress)
         if server is None:
             (self._folder / "spec.yaml").stat()
@@ -70,7 +75,7 @@ class Sweep:
     def __getitem__(self, index: int) -> Trial:
         return Trial(self, self._call("get", f"{self.id}/{index}"))
 
-    __iter__ = None     # otherwise, Python would count up until __getitem__ fails; use trials().index
+    __iter__ = None  # otherwise, Python would count up until __getitem__ fails; use trials().index
 
     @property
     def state(self) -> str:
@@ -87,19 +92,27 @@ class Sweep:
         raise LookupError(f"no trial of {self.id} has a value yet: {status['reason']}")
 
     def trials(self) -> DataFrame:
-        """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric as value.
+        """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric
+        as value.
 
-        To find the best trials, sort by rank (1 is the best). Values of different steps can't be compared, and a collapsed trial may have a good one.
+        To find the best trials, sort by rank (1 is the best).
+        Values of different steps can't be compared, and a collapsed trial may have a good one.
         """
         import pandas
 
         trials = [Trial(self, trial) for trial in self._get()["status"]["trials"]]
-        rows = [{
-            "state": trial.state, "rank": trial.rank, "value": trial.value, "step": trial.step,
-            **{f"params.{name}": value for name, value in trial.parameters.items()},
-            **{f"metrics.{name}": value for name, value in trial.metrics.items()},
-            "reason": trial.reason,
-        } for trial in trials]
+        rows = [
+            {
+                "state": trial.state,
+                "rank": trial.rank,
+                "value": trial.value,
+                "step": trial.step,
+                **{f"params.{name}": value for name, value in trial.parameters.items()},
+                **{f"metrics.{name}": value for name, value in trial.metrics.items()},
+                "reason": trial.reason,
+            }
+            for trial in trials
+        ]
         return pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
 
     def generate(self, folder: AnyPath | None = None, **options: Any) -> Picture:
@@ -111,7 +124,10 @@ class Sweep:
         return self.best.export(folder)
 
     def wait(self) -> Sweep:
-        """Shows the progress of a sweep that trains elsewhere, until it has ended. If you interrupt this call, the sweep trains on."""
+        """Shows the progress of a sweep that trains elsewhere, until it has ended.
+
+        If you interrupt this call, the sweep trains on.
+        """
         follow(self._server, self._progress, "watch", self.id, *self._place)
         return self
 
@@ -121,9 +137,12 @@ class Sweep:
         return self.wait()
 
     def resume(self, *, inexact: bool = False, fresh: bool = False, wait: bool = True) -> Sweep:
-        """Continues the sweep from its checkpoints, and waits until it has ended. On a cluster, `wait=False` returns at once.
+        """Continues the sweep from its checkpoints, and waits until it has ended.
 
-        Checkpoints from other hardware need a decision: `inexact` continues from them anyway, and `fresh` sets them aside and starts at step 0.
+        On a cluster, `wait=False` returns at once.
+
+        Checkpoints from other hardware need a decision: `inexact` continues from them anyway, and `fresh` sets them
+        aside and starts at step 0.
         """
         decision = to_options(inexact=inexact, fresh=fresh)
         if self._server is None:
@@ -150,7 +169,9 @@ class Sweep:
 
     def _train(self, *options: str) -> Sweep:
         file = self._folder / "spec.yaml"
-        follow(None, self._progress, "run", file, *to_options(id=self.id, devices=self._devices), *self._place, *options)
+        follow(
+            None, self._progress, "run", file, *to_options(id=self.id, devices=self._devices), *self._place, *options
+        )
         return self
 
     def _get(self) -> Json:
@@ -198,22 +219,34 @@ class Trial:
         return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
 
     def generate(self, folder: AnyPath | None = None, *, step: int | str | None = None, **options: Any) -> Picture:
-        """Generates images on this machine, and returns an overview of them. With `folder`, a new or empty one, also keeps each image as a file.
+        """Generates images on this machine, and returns an overview of them.
 
-        `options` are those of `divco generate`, such as `condition="cats"`, `count=100`, `input="photo.jpg"` or `**{"from": "B"}`.
+        With `folder`, a new or empty one, also keeps each image as a file.
+
+        `options` are those of `divco generate`, such as `condition="cats"`, `count=100`, `input="photo.jpg"` or
+        `**{"from": "B"}`.
         """
         with tempfile.TemporaryDirectory() as temporary:
-            result = self._sweep._call("generate", self._address(step), *to_options(output_dir=folder or temporary, **options))
+            result = self._sweep._call(
+                "generate", self._address(step), *to_options(output_dir=folder or temporary, **options)
+            )
             return Picture(pathlib.Path(result["grid"]).read_bytes())
 
     def export(self, folder: AnyPath, *, step: int | str | None = None) -> list[pathlib.Path]:
-        """Writes the networks for PyTorch into a new or empty folder, and returns the files. `divco.onnx.export` converts the folder to ONNX."""
-        return [pathlib.Path(file) for file in self._sweep._call("export", self._address(step), *to_options(output_dir=folder))["files"]]
+        """Writes the networks for PyTorch into a new or empty folder, and returns the files.
+
+        `divco.onnx.export` converts the folder to ONNX.
+        """
+        return [
+            pathlib.Path(file)
+            for file in self._sweep._call("export", self._address(step), *to_options(output_dir=folder))["files"]
+        ]
 
     def load_into(self, *modules: Module, step: int | str | None = None, **networks: Module) -> None:
         """Loads the trained weights into modules of the classes that you trained.
 
-        For DivCo's step, write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`. For your own, give the whole
+        For DivCo's step, write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`.
+        For your own, give the whole
         step, or networks by their names in it: `load_into(Upscaling())` or `load_into(G=module)`.
         A network with a running average gets the averaged weights, which also made the pictures.
 
@@ -222,7 +255,9 @@ class Trial:
         from ._weights import load_export
 
         if hasattr(step, "state_dict"):
-            raise TypeError("step= selects a checkpoint by its number; give your step without a name: load_into(module)")
+            raise TypeError(
+                "step= selects a checkpoint by its number; give your step without a name: load_into(module)"
+            )
         with tempfile.TemporaryDirectory() as folder:
             export = self._sweep._call("export", self._address(step), *to_options(output_dir=folder))
             load_export(self.id, export, modules, networks)
@@ -238,7 +273,9 @@ def follow(server: str | None, is_shown: bool, *command: AnyPath) -> str:
     """
 
     def fetch(trial: Json) -> bytes | None:
-        with contextlib.suppress(OSError, LookupError, RuntimeError, ValueError):       # a missing picture must not stop the training
+        with contextlib.suppress(
+            OSError, LookupError, RuntimeError, ValueError
+        ):  # a missing picture must not stop the training
             return _fetch_picture(trial, server)
         return None
 
@@ -246,8 +283,14 @@ def follow(server: str | None, is_shown: bool, *command: AnyPath) -> str:
     answer = execute(*command, on_result=progress.update, on_remark=progress.remark)
     status = answer.result.get("status", {})
     if answer.code and (answer.errors or status.get("state") != "STATE_STOPPED"):
-        failures = {trial["reason"]: trial["id"] for trial in reversed(status.get("trials", [])) if read_state(trial) == "failed"}
-        summary = [f"{answer.result['id']} {read_state(status)}: {status['reason']}"] if status and not answer.errors else []
+        failures = {
+            trial["reason"]: trial["id"]
+            for trial in reversed(status.get("trials", []))
+            if read_state(trial) == "failed"
+        }
+        summary = (
+            [f"{answer.result['id']} {read_state(status)}: {status['reason']}"] if status and not answer.errors else []
+        )
         answer.fail(*summary, *(f"{trial}: {reason}" for reason, trial in failures.items()))
     return str(answer.result["id"])
 
@@ -258,8 +301,10 @@ def _fetch_picture(trial: Json, server: str | None) -> bytes:
     if server is None:
         return pathlib.Path(trial["sample"]).read_bytes()
     with tempfile.TemporaryDirectory() as folder:
-        return pathlib.Path(call("download", trial["id"], *to_options(picture=True, to=folder, server=server))["path"]).read_bytes()
+        return pathlib.Path(
+            call("download", trial["id"], *to_options(picture=True, to=folder, server=server))["path"]
+        ).read_bytes()
 
 
 def _read_metrics(message: Json) -> dict[str, float]:
-    return {name: float(value) for name, value in sorted(message["metrics"].items())}       # JSON has NaN as a text
+    return {name: float(value) for name, value in sorted(message["metrics"].items())}  # JSON has NaN as a text

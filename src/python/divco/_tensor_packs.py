@@ -125,7 +125,8 @@ def _fixed_random_numbers():
         if read_states() != before:
             warnings.warn(
                 "the data set draws random numbers, but divco reads each row only once; for new crops and mirroring "
-                "in each step, use divco.write_pack with crop= and mirror=, and move other transforms into the step"
+                "in each step, use divco.write_pack with crop= and mirror=, and move other transforms into the step",
+                stacklevel=2,
             )
 
 

@@ -1,10 +1,13 @@
-"""Makes networks with which evaluations compare images: those of the published FID, KID and LPIPS, or a classifier of your images.
+"""Makes networks with which evaluations compare images: those of the published FID, KID and LPIPS, or a classifier of
+your images.
 
     python -m divco.features --inception pt_inception-2015-12-05-6726825d.pth --lpips alexnet-owt-7be5be79.pth alex.pth
     python -m divco.features --classifier photos/train
 
-Writes inception.pt2, lpips.pt2 or classifier.pt2 into the current folder. The weights are yours to download. Needs torch and torchvision.
+Writes inception.pt2, lpips.pt2 or classifier.pt2 into the current folder. The weights are yours to download.
+Needs torch and torchvision.
 """
+
 import argparse
 import collections
 import hashlib
@@ -16,19 +19,31 @@ from torch import nn
 from torch.export import Dim
 from torch.nn import functional
 
-# The SHA-256 and the source of each file. Files that only look like them give other values: torchvision's InceptionV3, or LPIPS 0.0.
+# The SHA-256 and the source of each file.
+# Files that only look like them give other values: torchvision's InceptionV3, or LPIPS 0.0.
 PUBLISHED = {
-    "InceptionV3": ("6726825d0af5f729cebd5821db510b11b1cfad8faad88a03f1befd49fb9129b2", "https://github.com/mseitzer/pytorch-fid/releases/download/fid_weights/pt_inception-2015-12-05-6726825d.pth"),
-    "AlexNet": ("7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02", "https://download.pytorch.org/models/alexnet-owt-7be5be79.pth"),
-    "LPIPS 0.1": ("df73285e35b22355a2df87cdb6b70b343713b667eddbda73e1977e0c860835c0", "https://github.com/richzhang/PerceptualSimilarity/raw/master/lpips/weights/v0.1/alex.pth"),
+    "InceptionV3": (
+        "6726825d0af5f729cebd5821db510b11b1cfad8faad88a03f1befd49fb9129b2",
+        "https://github.com/mseitzer/pytorch-fid/releases/download/fid_weights/pt_inception-2015-12-05-6726825d.pth",
+    ),
+    "AlexNet": (
+        "7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02",
+        "https://download.pytorch.org/models/alexnet-owt-7be5be79.pth",
+    ),
+    "LPIPS 0.1": (
+        "df73285e35b22355a2df87cdb6b70b343713b667eddbda73e1977e0c860835c0",
+        "https://github.com/richzhang/PerceptualSimilarity/raw/master/lpips/weights/v0.1/alex.pth",
+    ),
 }
 
 
 class InceptionV3(nn.Module):
     """Returns the 2,048 features on which FID is defined, for colour images in [-1, 1] of any size.
 
-    `weights` is the state_dict of TensorFlow's Inception of 2015-12-05 with torchvision's names, as pytorch-fid publishes it (pt_inception-2015-12-05).
-    That network differs from torchvision's in its pooling branches: averages ignore the padding, and the last block takes the maximum.
+    `weights` is the state_dict of TensorFlow's Inception of 2015-12-05 with torchvision's names, as pytorch-fid
+    publishes it (pt_inception-2015-12-05).
+    That network differs from torchvision's in its pooling branches: averages ignore the padding, and the last block
+    takes the maximum.
     """
 
     SIZE = (299, 299)  # of the images on which the weights were trained
@@ -39,11 +54,17 @@ class InceptionV3(nn.Module):
 
         network = torchvision.models.inception_v3(aux_logits=False, init_weights=False)
         network.dropout = network.fc = nn.Identity()
-        network.load_state_dict({name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))})
+        network.load_state_dict(
+            {name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))}
+        )
         self.blocks = nn.Sequential(collections.OrderedDict(network.named_children()))
         for block in self.blocks:
             if hasattr(block, "branch_pool"):
-                pool = nn.MaxPool2d(3, 1, 1) if block is network.Mixed_7c else nn.AvgPool2d(3, 1, 1, count_include_pad=False)
+                pool = (
+                    nn.MaxPool2d(3, 1, 1)
+                    if block is network.Mixed_7c
+                    else nn.AvgPool2d(3, 1, 1, count_include_pad=False)
+                )
                 _pool_with(block, pool)
 
     def forward(self, images):
@@ -52,14 +73,16 @@ class InceptionV3(nn.Module):
 
 
 def _pool_with(block, pool):
-    """Replaces the pooling of a block. torchvision pools inside `forward`, so hooks hand `branch_pool` another input."""
+    """Replaces a block's pooling. torchvision pools inside `forward`, so hooks hand `branch_pool` another input."""
     inputs = []
     block.register_forward_pre_hook(lambda _, given: inputs.append(given[0]))
     block.branch_pool.register_forward_pre_hook(lambda *_: pool(inputs.pop()))
 
 
 class Lpips(nn.Module):
-    """Returns a vector for each image. The squared distance between two vectors is LPIPS 0.1 with AlexNet (Zhang et al., CVPR 2018).
+    """Returns a vector for each image.
+
+    The squared distance between two vectors is LPIPS 0.1 with AlexNet (Zhang et al., CVPR 2018).
 
     `alexnet` is the state_dict of torchvision's AlexNet, and `linear` that of the authors' weights/v0.1/alex.pth.
     """
@@ -71,8 +94,12 @@ class Lpips(nn.Module):
         import torchvision
 
         self.layers = torchvision.models.alexnet().features[:-1]
-        self.layers.load_state_dict({name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")})
-        self.channel_weights = nn.ParameterList(linear[f"lin{layer}.model.1.weight"] for layer in range(len(self.CONVOLUTIONS)))
+        self.layers.load_state_dict(
+            {name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")}
+        )
+        self.channel_weights = nn.ParameterList(
+            linear[f"lin{layer}.model.1.weight"] for layer in range(len(self.CONVOLUTIONS))
+        )
         self.register_buffer("mean", torch.tensor([-0.030, -0.088, -0.188]).view(3, 1, 1))  # of ImageNet, in [-1, 1]
         self.register_buffer("deviation", torch.tensor([0.458, 0.448, 0.450]).view(3, 1, 1))
 
@@ -86,7 +113,9 @@ class Lpips(nn.Module):
 
     @staticmethod
     def _part(x, weight):
-        """LPIPS weights the squared differences and averages them over positions, so the vector has the square roots of both factors."""
+        """LPIPS weights the squared differences and averages them over positions, so the vector has the square roots of
+        both factors.
+        """
         positions = torch.ones_like(x[:, :1]).sum((2, 3), keepdim=True)  # a tensor, because height and width stay free
         unit = x / (x.square().sum(1, keepdim=True).sqrt() + 1e-10)
         return (unit * (weight / positions).sqrt()).flatten(1)
@@ -95,7 +124,8 @@ class Lpips(nn.Module):
 class Classifier(nn.Module):
     """Returns the 128 features of a small classifier, which it first trains. It scales images to 32 x 32 pixels.
 
-    `images` is uint8, [count, 3, 32, 32], and `labels` has their classes. 1,000 steps take about half a minute on one core.
+    `images` is uint8, [count, 3, 32, 32], and `labels` has their classes. 1,000 steps take about half a minute on one
+    core.
     """
 
     SIZE = (32, 32)
@@ -104,9 +134,14 @@ class Classifier(nn.Module):
         super().__init__()
         with torch.random.fork_rng(devices=[]):
             torch.manual_seed(seed)
-            stages = [(nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU()) for a, b in ((3, 16), (16, 32), (32, 64))]
+            stages = [
+                (nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU())
+                for a, b in ((3, 16), (16, 32), (32, 64))
+            ]
             self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
-            network = nn.Sequential(self.layers, nn.Linear(128, int(labels.max()) + 1)).to(memory_format=torch.channels_last)
+            network = nn.Sequential(self.layers, nn.Linear(128, int(labels.max()) + 1)).to(
+                memory_format=torch.channels_last
+            )
             optimizer = torch.optim.Adam(network.parameters())
             schedule = torch.optim.lr_scheduler.OneCycleLR(optimizer, 4e-3, total_steps=steps)
             right = collections.deque(maxlen=100)
@@ -119,7 +154,11 @@ class Classifier(nn.Module):
                 schedule.step()
                 right.append((logits.argmax(1) == labels[batch]).float().mean().item())
                 if step % 500 == 0 or step == steps:
-                    print(f"step {step} of {steps}: {sum(right) / len(right):.0%} of the training images are classified correctly", flush=True)
+                    print(
+                        f"step {step} of {steps}: "
+                        f"{sum(right) / len(right):.0%} of the training images are classified correctly",
+                        flush=True,
+                    )
         self.to(memory_format=torch.contiguous_format)
 
     def forward(self, images):
@@ -136,15 +175,23 @@ def read_classes(folder):
 
     files = torchvision.datasets.ImageFolder(folder, shrink)
     if len(files.classes) < 2:
-        raise ValueError(f"{folder} has one class, but a classifier needs two or more; give a folder with a subfolder for each class")
+        raise ValueError(
+            f"{folder} has one class, but a classifier needs two or more; give a folder with a subfolder for each class"
+        )
     return torch.stack([files[i][0] for i in range(len(files))]), torch.tensor(files.targets)
 
 
 def read_published(name, file):
-    """Returns the state_dict in a file. Raises ValueError unless it's the file with which published values were computed."""
+    """Returns the state_dict in a file.
+
+    Raises ValueError unless it's the file with which published values were computed.
+    """
     content, (expected, source) = pathlib.Path(file).read_bytes(), PUBLISHED[name]
     if (found := hashlib.sha256(content).hexdigest()) != expected:
-        raise ValueError(f"{file} isn't the {name} of published values: expected the SHA-256 {expected[:8]}..., found {found[:8]}...; download {source}")
+        raise ValueError(
+            f"{file} isn't the {name} of published values: expected the SHA-256 {expected[:8]}..., "
+            f"found {found[:8]}...; download {source}"
+        )
     return torch.load(io.BytesIO(content), "cpu", weights_only=True)
 
 
@@ -155,10 +202,21 @@ def save(network, file):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="python -m divco.features", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="python -m divco.features", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--inception", metavar="WEIGHTS", help=f"for features: {PUBLISHED['InceptionV3'][1]}")
-    parser.add_argument("--lpips", nargs=2, metavar=("ALEXNET", "LINEAR"), help=f"for perceptual: {PUBLISHED['AlexNet'][1]} and {PUBLISHED['LPIPS 0.1'][1]}")
-    parser.add_argument("--classifier", metavar="FOLDER", help="for features: a folder with a subfolder of training images for each class")
+    parser.add_argument(
+        "--lpips",
+        nargs=2,
+        metavar=("ALEXNET", "LINEAR"),
+        help=f"for perceptual: {PUBLISHED['AlexNet'][1]} and {PUBLISHED['LPIPS 0.1'][1]}",
+    )
+    parser.add_argument(
+        "--classifier",
+        metavar="FOLDER",
+        help="for features: a folder with a subfolder of training images for each class",
+    )
     given = parser.parse_args()
     networks = {}
     try:

@@ -127,9 +127,11 @@ def _distance(first: Tensor, second: Tensor) -> Tensor:
 
 
 class FeatureMatching(nn.Module):
-    """The L1 distances between the discriminator's features of generated and of real images, added up (Wang et al., CVPR 2018).
+    """The L1 distances between the discriminator's features of generated and of real images, added up (Wang et al.,
+    CVPR 2018).
 
-    `features` picks them from the discriminator's result. The default is for a list of scales, each a list of layers that ends with the logits.
+    `features` picks them from the discriminator's result.
+    The default is for a list of scales, each a list of layers that ends with the logits.
     """
 
     def __init__(
@@ -147,9 +149,11 @@ class FeatureMatching(nn.Module):
 
 
 class Perceptual(nn.Module):
-    """The L1 distances between another network's features of generated and of real images, added up (Johnson et al., ECCV 2016).
+    """The L1 distances between another network's features of generated and of real images, added up (Johnson et al.,
+    ECCV 2016).
 
-    `network` takes images in [-1, 1], and returns a list of feature maps. It's frozen here. `weights` has a factor for each map.
+    `network` takes images in [-1, 1], and returns a list of feature maps. It's frozen here.
+    `weights` has a factor for each map.
     Without arguments, it uses three stages of the ResNet18 that comes with divco, for grey or colour images.
     """
 

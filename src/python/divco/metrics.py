@@ -17,7 +17,8 @@ INPUTS = ("generated", "real", "condition", "latents")
 def save_metric(metric: nn.Module, file: str | os.PathLike[str], /, **examples: Any) -> None:
     """Writes a metric to the path `file`.
 
-    The parameters of `metric.forward` say what it takes, and must be among INPUTS or have a default. It returns one number for each row, [rows].
+    The parameters of `metric.forward` say what it takes, and must be among INPUTS or have a default.
+    It returns one number for each row, [rows].
     It runs as after eval(), and its own weights and buffers never change.
 
     `examples` are example inputs with 2 rows or more, by name. Those that `forward` doesn't take are ignored.
@@ -53,7 +54,8 @@ def _prepare(metric: nn.Module, examples: dict[str, Any]) -> tuple[nn.Module, di
         )
     if changed := _parity.find_changed_buffers(module, ((inputs,), {})):
         raise networks.ExportError(
-            f"{name} changes its buffer {', '.join(one.removeprefix('metric.') for one in changed)}, but a metric starts every call with the saved buffers; "
+            f"{name} changes its buffer {', '.join(one.removeprefix('metric.') for one in changed)}, "
+            "but a metric starts every call with the saved buffers; "
             "compute it from its inputs alone"
         )
     return module, inputs

@@ -7,6 +7,7 @@
 
 Each function writes generator.pt2 and discriminator.pt2. docs/networks.md shows the sweep file.
 """
+
 import os
 import pathlib
 
@@ -18,7 +19,12 @@ from torch.nn.utils.parametrizations import spectral_norm
 from .networks import save_network
 
 __all__ = [
-    "ModulatedUNet", "PatchDiscriminator", "ProjectionDiscriminator", "ResidualGenerator", "save_modulated_unet", "save_residual_gan",
+    "ModulatedUNet",
+    "PatchDiscriminator",
+    "ProjectionDiscriminator",
+    "ResidualGenerator",
+    "save_modulated_unet",
+    "save_residual_gan",
 ]
 
 ImageSize = int | tuple[int, int]
@@ -28,57 +34,88 @@ _SLOPE = 0.2
 
 
 def save_residual_gan(
-    folder: str | os.PathLike, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32, latent_dim: int = 100
+    folder: str | os.PathLike,
+    classes: int,
+    image_size: ImageSize = 32,
+    channels: int = 3,
+    width: int = 32,
+    latent_dim: int = 100,
 ) -> None:
-    """Writes a `ResidualGenerator` and a `ProjectionDiscriminator` with random weights to generator.pt2 and discriminator.pt2 in `folder`.
+    """Writes a `ResidualGenerator` and a `ProjectionDiscriminator` with random weights to generator.pt2 and
+    discriminator.pt2 in `folder`.
 
-    `image_size`, `channels` and `latent_dim` must equal the fields of `model` in the sweep file. `classes` is the number of classes or attributes.
+    `image_size`, `channels` and `latent_dim` must equal the fields of `model` in the sweep file.
+    `classes` is the number of classes or attributes.
     Creates the folder, and replaces files of these names. Raises ValueError if a side is shorter than 8 pixels.
     """
     labels = functional.one_hot(torch.arange(4) % classes, classes).float()
     _save(
         folder,
-        generator=(ResidualGenerator(classes, image_size, channels, width, latent_dim), (torch.randn(4, latent_dim), labels)),
-        discriminator=(ProjectionDiscriminator(classes, image_size, channels, width), (_example(channels, image_size), labels)),
+        generator=(
+            ResidualGenerator(classes, image_size, channels, width, latent_dim),
+            (torch.randn(4, latent_dim), labels),
+        ),
+        discriminator=(
+            ProjectionDiscriminator(classes, image_size, channels, width),
+            (_example(channels, image_size), labels),
+        ),
     )
 
 
 def save_modulated_unet(
-    folder: str | os.PathLike, image_size: ImageSize = 32, channels: int = 3, input_channels: int | None = None, width: int = 32, latent_dim: int = 8
+    folder: str | os.PathLike,
+    image_size: ImageSize = 32,
+    channels: int = 3,
+    input_channels: int | None = None,
+    width: int = 32,
+    latent_dim: int = 8,
 ) -> None:
-    """Writes a `ModulatedUNet` and a `PatchDiscriminator` with random weights to generator.pt2 and discriminator.pt2 in `folder`.
+    """Writes a `ModulatedUNet` and a `PatchDiscriminator` with random weights to generator.pt2 and discriminator.pt2 in
+    `folder`.
 
-    `image_size`, `channels`, `input_channels` (default: `channels`) and `latent_dim` must equal the fields of `model` in the sweep file.
+    `image_size`, `channels`, `input_channels` (default: `channels`) and `latent_dim` must equal the fields of `model`
+    in the sweep file.
     Creates the folder, and replaces files of these names. Raises ValueError if a side is shorter than 8 pixels.
     """
     input_channels = input_channels or channels
     inputs = _example(input_channels, image_size)
     _save(
         folder,
-        generator=(ModulatedUNet(image_size, channels, input_channels, width, latent_dim), (inputs, torch.randn(4, latent_dim))),
+        generator=(
+            ModulatedUNet(image_size, channels, input_channels, width, latent_dim),
+            (inputs, torch.randn(4, latent_dim)),
+        ),
         discriminator=(PatchDiscriminator(channels, input_channels, width), (_example(channels, image_size), inputs)),
     )
 
 
 class ResidualGenerator(nn.Module):
-    """The generator of SNGAN (Miyato et al., ICLR 2018): residual blocks that each double the size, with the class in every batch norm.
+    """The generator of SNGAN (Miyato et al., ICLR 2018): residual blocks that each double the size, with the class in
+    every batch norm.
 
-    It enlarges maps by repeating pixels, which avoids the grid patterns of transposed convolutions (Odena et al., 2016).
+    It enlarges maps by repeating pixels, which avoids the grid patterns of transposed convolutions (Odena et al.,
+    2016).
     The last block has `width` feature maps. Each earlier one has twice as many, up to 8 `width`.
     """
 
-    def __init__(self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32, latent_dim: int = 100):
+    def __init__(
+        self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32, latent_dim: int = 100
+    ):
         super().__init__()
         sizes = _sizes(image_size)
         maps = [_maps(width, level) for level in range(len(sizes))]
         self.start_shape = (maps[-1], *sizes[-1])
         self.start = nn.Linear(latent_dim, maps[-1] * sizes[-1][0] * sizes[-1][1])
-        self.blocks = nn.ModuleList(_UpBlock(maps[level + 1], maps[level], sizes[level], classes) for level in reversed(range(len(sizes) - 1)))
+        self.blocks = nn.ModuleList(
+            _UpBlock(maps[level + 1], maps[level], sizes[level], classes) for level in reversed(range(len(sizes) - 1))
+        )
         self.norm = nn.BatchNorm2d(width)
         self.to_image = nn.Conv2d(width, channels, 3, padding=1)
 
     def forward(self, latents: Tensor, labels: Tensor) -> Tensor:
-        """Returns images [rows, channels, H, W] in (-1, 1), for latents [rows, latent_dim] and one-hot labels or attributes [rows, classes]."""
+        """Returns images [rows, channels, H, W] in (-1, 1), for latents [rows, latent_dim] and one-hot labels or
+        attributes [rows, classes].
+        """
         x = self.start(latents).view(-1, *self.start_shape)
         for block in self.blocks:
             x = block(x, labels)
@@ -86,9 +123,12 @@ class ResidualGenerator(nn.Module):
 
 
 class ProjectionDiscriminator(nn.Module):
-    """Residual blocks with spectral norm. The logit includes the inner product of the features and the class's vector (Miyato and Koyama, ICLR 2018).
+    """Residual blocks with spectral norm.
 
-    The first block has `width` feature maps. Each later one has twice as many, up to 8 `width`. Train it with `adversarial: hinge`.
+    The logit includes the inner product of the features and the class's vector (Miyato and Koyama, ICLR 2018).
+
+    The first block has `width` feature maps. Each later one has twice as many, up to 8 `width`.
+    Train it with `adversarial: hinge`.
     """
 
     def __init__(self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32):
@@ -99,7 +139,9 @@ class ProjectionDiscriminator(nn.Module):
         self.class_vectors = spectral_norm(nn.Linear(classes, maps[-1], bias=False))
 
     def forward(self, images: Tensor, labels: Tensor) -> tuple[Tensor, Tensor]:
-        """Returns logits [rows] and the last feature maps [rows, maps, h, w], for images [rows, channels, H, W] and labels [rows, classes]."""
+        """Returns logits [rows] and the last feature maps [rows, maps, h, w], for images [rows, channels, H, W] and
+        labels [rows, classes].
+        """
         x = images
         for block in self.blocks:
             x = block(x)
@@ -108,16 +150,26 @@ class ProjectionDiscriminator(nn.Module):
 
 
 class ModulatedUNet(nn.Module):
-    """A U-Net whose latent scales and shifts each feature map on the way up, after instance norm (Huang and Belongie, ICCV 2017).
+    """A U-Net whose latent scales and shifts each feature map on the way up, after instance norm (Huang and Belongie,
+    ICCV 2017).
 
     The built-in U-Net joins the latent to the maps before the norm, which removes most of it.
     The first level has `width` feature maps. Each deeper one has twice as many, up to 8 `width`.
     """
 
-    def __init__(self, image_size: ImageSize = 32, channels: int = 3, input_channels: int = 3, width: int = 32, latent_dim: int = 8):
+    def __init__(
+        self,
+        image_size: ImageSize = 32,
+        channels: int = 3,
+        input_channels: int = 3,
+        width: int = 32,
+        latent_dim: int = 8,
+    ):
         super().__init__()
         maps = [_maps(width, level) for level in range(len(_sizes(image_size)) - 1)]
-        self.down = nn.ModuleList(nn.Conv2d(inputs, outputs, 4, 2, 1) for inputs, outputs in zip([input_channels, *maps], maps))
+        self.down = nn.ModuleList(
+            nn.Conv2d(inputs, outputs, 4, 2, 1) for inputs, outputs in zip([input_channels, *maps], maps)
+        )
         joined = [*(2 * count for count in maps[:-1]), maps[-1]]
         levels = list(zip(joined, [width, *maps]))[::-1]
         self.up = nn.ModuleList(nn.ConvTranspose2d(inputs, outputs, 4, 2, 1, bias=False) for inputs, outputs in levels)
@@ -125,7 +177,9 @@ class ModulatedUNet(nn.Module):
         self.to_image = nn.Conv2d(width, channels, 3, padding=1)
 
     def forward(self, inputs: Tensor, latents: Tensor) -> Tensor:
-        """Returns images [rows, channels, H, W] in (-1, 1), for inputs [rows, input_channels, H, W] and latents [rows, latent_dim]."""
+        """Returns images [rows, channels, H, W] in (-1, 1), for inputs [rows, input_channels, H, W] and latents [rows,
+        latent_dim].
+        """
         x, skips = inputs, []
         for layer in self.down:
             skips.append(x)
@@ -140,19 +194,25 @@ class ModulatedUNet(nn.Module):
 
 
 class PatchDiscriminator(nn.Module):
-    """Rates each patch of 38 x 38 pixels of an image together with its input, as in pix2pix (Isola et al., CVPR 2017), but without norms.
+    """Rates each patch of 38 x 38 pixels of an image together with its input, as in pix2pix (Isola et al., CVPR 2017),
+    but without norms.
 
-    Its features keep their positions, so the contrastive term sees where two images differ. With `input_channels=0`, it takes images alone.
+    Its features keep their positions, so the contrastive term sees where two images differ.
+    With `input_channels=0`, it takes images alone.
     """
 
     def __init__(self, channels: int = 3, input_channels: int = 3, width: int = 32):
         super().__init__()
         maps = [_maps(width, level) for level in range(3)]
-        self.layers = nn.ModuleList(nn.Conv2d(inputs, outputs, 4, 2, 1) for inputs, outputs in zip([channels + input_channels, *maps], maps))
+        self.layers = nn.ModuleList(
+            nn.Conv2d(inputs, outputs, 4, 2, 1) for inputs, outputs in zip([channels + input_channels, *maps], maps)
+        )
         self.logits = nn.Conv2d(maps[-1], 1, 3, padding=1)
 
     def forward(self, images: Tensor, inputs: Tensor | None = None) -> tuple[Tensor, Tensor]:
-        """Returns logits [rows, 1, H / 8, W / 8] and features [rows, 4 width, H / 8, W / 8], for images and their inputs of H x W pixels."""
+        """Returns logits [rows, 1, H / 8, W / 8] and features [rows, 4 width, H / 8, W / 8], for images and their
+        inputs of H x W pixels.
+        """
         x = images if inputs is None else torch.cat([images, inputs], 1)
         for layer in self.layers:
             x = functional.leaky_relu(layer(x), _SLOPE)

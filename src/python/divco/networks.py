@@ -1,4 +1,7 @@
-"""Exports a PyTorch network (2.10 or newer) for training with DivCo.Cluster. docs/networks.md describes which networks work."""
+"""Exports a PyTorch network (2.10 or newer) for training with DivCo.Cluster. docs/networks.md describes which networks
+work.
+"""
+
 import contextlib
 import functools
 import io
@@ -18,13 +21,17 @@ class ExportError(ValueError):
 def save_network(network, inputs, file, features=None):
     """Writes `network`, an nn.Module, to the path `file`. `inputs` are example inputs with 2 rows or more each.
 
-    `features` is for a discriminator that returns only logits. It names a layer, usually the last one, such as "linear". The saved network also
+    `features` is for a discriminator that returns only logits.
+    It names a layer, usually the last one, such as "linear". The saved network also
     returns the input of that layer. The contrastive term compares images by these features.
 
-    Layers that you have put in evaluation mode, such as a frozen batch norm, train in that mode. If all layers are in it, train() is called first.
+    Layers that you have put in evaluation mode, such as a frozen batch norm, train in that mode.
+    If all layers are in it, train() is called first.
 
-    torch.export saves only the tensor operations of one forward pass. So this function runs both the module and the saved network on the CPU, and
-    compares their outputs, buffers and gradients. The module and the state of the random number generators stay as they were.
+    torch.export saves only the tensor operations of one forward pass.
+    So this function runs both the module and the saved network on the CPU, and
+    compares their outputs, buffers and gradients.
+    The module and the state of the random number generators stay as they were.
 
     Raises ExportError, and writes nothing, if the two differ. The message names the layers, and says how to write them.
     Warns about code that isn't saved, if it made no difference in the comparison.
@@ -40,10 +47,15 @@ def _check_outputs(network, inputs, features):
     has_second_scale = len(outputs) == 2 and outputs[1].shape[1:2] in ((), (1,))
     if len(outputs) > 2 or has_second_scale:
         raise ValueError(
-            f"{type(network).__name__} returns {len(outputs)} tensors, but a discriminator may only return logits, or logits and features; "
-            "for several scales or other outputs, write a step, as docs/steps.md shows")
+            f"{type(network).__name__} returns {len(outputs)} tensors, "
+            "but a discriminator may only return logits, or logits and features; "
+            "for several scales or other outputs, write a step, as docs/steps.md shows"
+        )
     if features and len(outputs) == 2:
-        raise ValueError(f"features: {type(network).__name__} already returns features as its second output; leave out features={features!r}")
+        raise ValueError(
+            f"features: {type(network).__name__} already returns features as its second output; "
+            f"leave out features={features!r}"
+        )
 
 
 def _save(module, inputs, file, roles=None):
@@ -53,11 +65,15 @@ def _save(module, inputs, file, roles=None):
             program, batches = _rows.export(module, arguments, saved, roles)
         except RuntimeError as error:
             if causes := _parity.explain_failure(module, arguments):
-                raise ExportError("\n".join([f"{file} wasn't written, because torch.export failed:", *causes])) from error
+                raise ExportError(
+                    "\n".join([f"{file} wasn't written, because torch.export failed:", *causes])
+                ) from error
             raise
         differences, doubts = _parity.check(module, batches, program)
     if differences:
-        raise ExportError("\n".join([f"{file} wasn't written, because it would train differently than in PyTorch:", *differences]))
+        raise ExportError(
+            "\n".join([f"{file} wasn't written, because it would train differently than in PyTorch:", *differences])
+        )
     for doubt in doubts:
         warnings.warn(f"{file}: {doubt}", stacklevel=3)
     pathlib.Path(file).write_bytes(saved.getbuffer())
@@ -68,7 +84,10 @@ def _returning_input_of(network, layer):
     layers = dict(network.named_modules(remove_duplicate=False))
     if layer not in layers:
         last = [name for name, module in layers.items() if name and list(module.parameters(recurse=False))][-3:]
-        raise ValueError(f"features: {type(network).__name__} has no layer {layer!r}; its last layers with weights are {', '.join(map(repr, last))}")
+        raise ValueError(
+            f"features: {type(network).__name__} has no layer {layer!r}; "
+            f"its last layers with weights are {', '.join(map(repr, last))}"
+        )
     forward, replaced, seen = network.forward, vars(network).get("forward"), []
 
     @functools.wraps(forward)

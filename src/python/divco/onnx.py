@@ -2,8 +2,10 @@
 
     python -m divco.onnx FOLDER
 
-Needs torch, onnx, onnxscript, onnxruntime and safetensors. It runs the code in the folder, so only convert folders that you trust.
+Needs torch, onnx, onnxscript, onnxruntime and safetensors.
+It runs the code in the folder, so only convert folders that you trust.
 """
+
 import argparse
 import io
 import json
@@ -36,23 +38,33 @@ EVALUATION = {
 def export(folder, generator=None):
     """Writes generator.onnx into `folder`, or a_to_b.onnx and b_to_a.onnx for the task unpaired. Returns the paths.
 
-    The batch size is free, unless a warning says that it's 1. Height and width are free if the network takes an image and accepts a larger one.
+    The batch size is free, unless a warning says that it's 1.
+    Height and width are free if the network takes an image and accepts a larger one.
 
-    If you trained your own generator, `generator` may be an instance of its class. It gets the trained weights, and replaces the graph in the folder.
-    That graph has every size that your code read from an image as a constant, so the class may allow other sizes where the graph doesn't.
+    If you trained your own generator, `generator` may be an instance of its class.
+    It gets the trained weights, and replaces the graph in the folder.
+    That graph has every size that your code read from an image as a constant, so the class may allow other sizes where
+    the graph doesn't.
 
-    A network with noise layers draws new noise in each call, so its images can't be compared with PyTorch's. That gives a warning.
+    A network with noise layers draws new noise in each call, so its images can't be compared with PyTorch's.
+    That gives a warning.
 
-    Raises ValueError if the folder has no generator, and RuntimeError if ONNX Runtime computes other images than PyTorch.
+    Raises ValueError if the folder has no generator, and RuntimeError if ONNX Runtime computes other images than
+    PyTorch.
     """
     folder = pathlib.Path(folder)
     if (folder / GRAPH).exists():
         networks, about = _own(folder, generator), {}
     elif generator is not None:
-        raise ValueError(f"{folder} has no {GRAPH}, so it isn't from a trial with your own generator; leave out `generator`")
+        raise ValueError(
+            f"{folder} has no {GRAPH}, so it isn't from a trial with your own generator; leave out `generator`"
+        )
     elif (folder / "generator.py").exists():
         facts = json.loads((folder / "model.json").read_text())
-        networks, about = _built_in(folder, facts), {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
+        networks, about = (
+            _built_in(folder, facts),
+            {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])},
+        )
         if facts["attributes"]:
             about["attributes"] = json.dumps(facts["attributes"])
     else:
@@ -61,9 +73,14 @@ def export(folder, generator=None):
     for name, (network, inputs) in networks.items():
         try:
             model = _convert(network, inputs, has_free_rows=True)
-        except torch.onnx.OnnxExporterError:  # StyleGAN2's convolutions may have a group for each row, but ONNX needs a fixed number of groups
+        except (
+            torch.onnx.OnnxExporterError
+        ):  # StyleGAN2's convolutions may have a group for each row, but ONNX needs a fixed number of groups
             model = _convert(network, inputs, has_free_rows=False)
-            warnings.warn(f"{name} takes exactly one row, because ONNX can't express this network for any number of rows")
+            warnings.warn(
+                f"{name} takes exactly one row, because ONNX can't express this network for any number of rows",
+                stacklevel=2,
+            )
         onnx.helper.set_model_props(model, about)
         onnx.save(model, folder / name)
     return [folder / name for name in networks]
@@ -96,7 +113,12 @@ def _built_in(folder, facts):
             "b_to_a.onnx": (_Call(network, lambda translate, *given: translate(*given, to="a")), inputs),
         }
     if facts["latent_dim"] == 0:
-        return {"generator.onnx": (_Call(network, lambda generate, given: generate(given, given.new_zeros(given.shape[0], 0))), {"image": image})}
+        return {
+            "generator.onnx": (
+                _Call(network, lambda generate, given: generate(given, given.new_zeros(given.shape[0], 0))),
+                {"image": image},
+            )
+        }
     return {"generator.onnx": (network, inputs)}
 
 
@@ -104,14 +126,20 @@ def _own(folder, generator):
     """Like _built_in. The inputs keep the names, order and shapes that they have in the user's `forward`."""
     program = _load_graph(folder / GRAPH)
     values = {node.name: node.meta["val"] for node in program.graph.find_nodes(op="placeholder")}
-    inputs = {name: torch.zeros(_row_shape(values[name]), dtype=values[name].dtype) for name in program.graph_signature.user_inputs}
+    inputs = {
+        name: torch.zeros(_row_shape(values[name]), dtype=values[name].dtype)
+        for name in program.graph_signature.user_inputs
+    }
     network = _in_evaluation(program) if generator is None else generator.eval()
     network.load_state_dict(load_file(folder / "generator.safetensors"))
     return {"generator.onnx": (network, inputs)}
 
 
 def _load_graph(path):
-    """Checkpoints leave out a graph's example inputs, which are pickled. PyTorch needs their entry, but it may be empty."""
+    """Checkpoints leave out a graph's example inputs, which are pickled.
+
+    PyTorch needs their entry, but it may be empty.
+    """
     content = io.BytesIO(path.read_bytes())
     with zipfile.ZipFile(content, "a") as archive:
         archive.writestr(f"{archive.namelist()[0].split('/')[0]}/data/sample_inputs/model.pt", b"")
@@ -164,11 +192,16 @@ def _convert(network, inputs, has_free_rows):
     for batch in _batch(rows, 1, (1, 1)), _batch(rows, 3 if has_free_rows else 1, scale[::-1]):
         found = session.run(None, {name: tensor.numpy() for name, tensor in zip(inputs, batch)})[0]
         if any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node):
-            warnings.warn("the network draws noise, so the images of ONNX Runtime weren't compared with PyTorch's")
+            warnings.warn(
+                "the network draws noise, so the images of ONNX Runtime weren't compared with PyTorch's", stacklevel=2
+            )
             break
         error = (torch.from_numpy(found) - _run(network, batch)).abs().max().item()
         if not error <= TOLERANCE:
-            raise RuntimeError(f"the images of ONNX Runtime and PyTorch differ by {error:.2g}, expected at most {TOLERANCE}; use the PyTorch model instead")
+            raise RuntimeError(
+                f"the images of ONNX Runtime and PyTorch differ by {error:.2g}, expected at most {TOLERANCE}; "
+                "use the PyTorch model instead"
+            )
     return model
 
 
@@ -199,14 +232,19 @@ def _batch(rows, count, scale):
 
 
 def _run(network, batch):
-    """Calls a network on copies of its buffers and inputs, because it may change them: spectral norm does, in a graph for training."""
+    """Calls a network on copies of its buffers and inputs, because it may change them: spectral norm does, in a graph
+    for training.
+    """
     with torch.no_grad():
         buffers = {name: buffer.clone() for name, buffer in network.named_buffers()}
         return torch.func.functional_call(network, buffers, tuple(tensor.clone() for tensor in batch))
 
 
 def _describe(value):
-    return f"{value.name} [{', '.join(axis.dim_param or str(axis.dim_value) for axis in value.type.tensor_type.shape.dim)}]"
+    return (
+        f"{value.name} "
+        f"[{', '.join(axis.dim_param or str(axis.dim_value) for axis in value.type.tensor_type.shape.dim)}]"
+    )
 
 
 def main():

@@ -6,6 +6,7 @@
 
 Needs only NumPy. docs/images.md is the guide, and docs/packs.md defines the format.
 """
+
 import collections
 import itertools
 import math
@@ -44,46 +45,71 @@ def write_pack(
     independent=None,
     held_out=None,
 ):
-    """Writes a pack, and returns its SHA-256. Only one sample is in memory at a time. If anything fails, an existing pack stays as it was.
+    """Writes a pack, and returns its SHA-256. Only one sample is in memory at a time.
+
+    If anything fails, an existing pack stays as it was.
 
     Args:
         path: File to write or replace. Its name ends with .pack.
-        images: The images that a model should generate: any iterable of arrays or CPU tensors, [height, width] or [channels, height, width].
-            Their sizes may differ. They all have the same type: uint8, uint16, int16 or float32. Other floats are rounded to float32.
+        images: The images that a model should generate: any iterable of arrays or CPU tensors, [height, width] or
+            [channels, height, width].
+            Their sizes may differ. They all have the same type: uint8, uint16, int16 or float32.
+            Other floats are rounded to float32.
         inputs: For pairs, the input of each image. It has that image's height and width, and any channels and type.
-        classes: The class of each image, as a name or a whole number. Without inputs, classes, attributes and domains, all images are one class.
+        classes: The class of each image, as a name or a whole number.
+            Without inputs, classes, attributes and domains, all images are one class.
         attributes: A vector of numbers for each image, which the networks get as it is, instead of a class.
         domains: For translation without pairs, the domain of each image: one of two names.
-        names: All classes or domains, in the model's order. By default, those that occur, sorted. Give it if a test pack lacks some classes.
+        names: All classes or domains, in the model's order. By default, those that occur, sorted.
+            Give it if a test pack lacks some classes.
             With attributes, their names; by default a0, a1 and so on.
         range: The two values of images that become -1 and 1. dataset.range in a sweep file overrides it.
         label_map: Makes images label maps, and lists the values that they can have, such as [0, 1, 7].
         input_range, input_label_map: The same for inputs.
         channels_last: True if the arrays are [height, width, channels].
 
-    For your own step, `images` can be any `Dataset` or iterable of dictionaries or tuples. The pack then has named tensors of any rank: the step gets
+    For your own step, `images` can be any `Dataset` or iterable of dictionaries or tuples.
+    The pack then has named tensors of any rank: the step gets
     floats as float32, and whole numbers as int64. See docs/packs.md. Such a pack takes these arguments:
         names: The names of the elements of tuples. By default "image", "image" and "label", or "input" and "target".
-        crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or {"video": (8, None, 64, 64)}.
-            None keeps an axis whole. The crops of a row show the same part, and rows may differ in size along these axes.
+        crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or {"video":
+            (8, None, 64, 64)}.
+            None keeps an axis whole.
+            The crops of a row show the same part, and rows may differ in size along these axes.
         mirror: The axes that are mirrored together at random, such as {"small": -1, "large": -1}.
         range: The two values of a tensor that become -1 and 1, such as {"image": (0, 255)}.
         independent: A list of more data sets with other tensors, whose rows are drawn independently.
-        held_out: The number of rows of each data set, or their share, to hold out for testing. `path` is then a folder, which gets train.pack
+        held_out: The number of rows of each data set, or their share, to hold out for testing.
+            `path` is then a folder, which gets train.pack
             and test.pack. The result is the hash of train.pack.
 
     Raises:
         ValueError: An argument or an array can't be used. The message names it, and says what to do.
     """
     path = pathlib.Path(path)
-    given = {name: values for name, values in (("inputs", inputs), ("classes", classes), ("attributes", attributes), ("domains", domains)) if values is not None}
+    given = {
+        name: values
+        for name, values in (("inputs", inputs), ("classes", classes), ("attributes", attributes), ("domains", domains))
+        if values is not None
+    }
     images = Rows(images)
     if images.have_names() or any(option is not None for option in (crop, mirror, independent, held_out)):
-        for_images = {"label_map": label_map, "input_range": input_range, "input_label_map": input_label_map, "channels_last": channels_last or None}
+        for_images = {
+            "label_map": label_map,
+            "input_range": input_range,
+            "input_label_map": input_label_map,
+            "channels_last": channels_last or None,
+        }
         if unused := [name for name, value in (given | for_images).items() if value is not None]:
-            raise ValueError(f"{', '.join(unused)} can't be used with rows of named tensors; put all tensors into the rows, as the step needs them")
+            raise ValueError(
+                f"{', '.join(unused)} can't be used with rows of named tensors; put all tensors into the rows, "
+                "as the step needs them"
+            )
         if not isinstance(independent, (list, tuple, type(None))):
-            raise ValueError(f"independent is a {type(independent).__name__}; give a list of data sets, such as independent=[paintings]")
+            raise ValueError(
+                f"independent is a {type(independent).__name__}; give a list of data sets, "
+                "such as independent=[paintings]"
+            )
         streams = [images, *map(Rows, independent or [])]
         return write_tensors(path, streams, names=names, crop=crop, mirror=mirror, ranges=range, held_out=held_out)[0]
 
@@ -133,7 +159,10 @@ class _Part:
             self.labels = list(labels)
             are_whole = all(isinstance(label, numbers.Integral) and 0 <= label <= 65_535 for label in self.labels)
             if not are_whole or not 2 <= len(set(self.labels)) == len(self.labels) <= _MAX_CHANNELS:
-                raise ValueError(f"{prefix}label_map is {self.labels}; list 2 to {_MAX_CHANNELS} different whole numbers from 0 to 65535")
+                raise ValueError(
+                    f"{prefix}label_map is {self.labels}; "
+                    f"list 2 to {_MAX_CHANNELS} different whole numbers from 0 to 65535"
+                )
             self.description["labels"] = [str(int(label)) for label in self.labels]
 
     def convert(self, number, image):
@@ -147,21 +176,30 @@ class _Part:
         elif self.channels_last:
             array = array.transpose(2, 0, 1)
         elif shape[2] <= 4 < shape[0]:
-            raise ValueError(f"{name} has shape {shape}, which looks like [height, width, channels]; pass channels_last=True")
+            raise ValueError(
+                f"{name} has shape {shape}, which looks like [height, width, channels]; pass channels_last=True"
+            )
         if array.size == 0 or len(array) > _MAX_CHANNELS or max(array.shape[1:]) > _MAX_SIDE:
-            raise ValueError(f"{name} has shape {shape}; use 1 to {_MAX_CHANNELS} channels, and sides of 1 to {_MAX_SIDE} pixels")
+            raise ValueError(
+                f"{name} has shape {shape}; use 1 to {_MAX_CHANNELS} channels, and sides of 1 to {_MAX_SIDE} pixels"
+            )
 
         array = self._check_numbers(name, array) if self.labels is None else self._find_labels(name, array)
         for key, found in (("channels", len(array)), ("type", array.dtype.name)):
             if self.description.setdefault(key, found) != found:
-                raise ValueError(f"{name} has {key} {found}, but {self.name}[0] has {self.description[key]}; convert all to the same")
+                raise ValueError(
+                    f"{name} has {key} {found}, but {self.name}[0] has {self.description[key]}; convert all to the same"
+                )
         return array
 
     def _check_numbers(self, name, array):
         if array.dtype.kind == "f":
             array = check_floats(name, array.astype(np.float32, copy=False))
         if array.dtype.name not in _TYPES:
-            raise ValueError(f"{name} has type {array.dtype}; convert it to one of {', '.join(_TYPES)}, or list its labels in {self.prefix}label_map")
+            raise ValueError(
+                f"{name} has type {array.dtype}; convert it to one of {', '.join(_TYPES)}, "
+                f"or list its labels in {self.prefix}label_map"
+            )
         return array
 
     def _find_labels(self, name, array):
@@ -193,7 +231,10 @@ def _write_sample(pack, number, parts, images):
     arrays = [part.convert(number, image) for part, image in zip(parts, images)]
     first, last = list(arrays[0].shape[1:]), list(arrays[-1].shape[1:])
     if first != last:
-        raise ValueError(f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them, or write rows of named tensors for your own step")
+        raise ValueError(
+            f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them, "
+            "or write rows of named tensors for your own step"
+        )
     pack.append(f"images[{number}]", arrays)
     return first
 
@@ -206,19 +247,38 @@ def _name_of(label):
 def _describe_vectors(vectors, names):
     """Returns the keys of a description for different vectors of attributes, each given as bytes."""
     vectors = [np.frombuffer(vector, np.float32) for vector in vectors]
-    names = [f"a{number}" for number, _ in enumerate(vectors[0])] if names is None else [_name_of(name) for name in names]
+    names = (
+        [f"a{number}" for number, _ in enumerate(vectors[0])] if names is None else [_name_of(name) for name in names]
+    )
     if not names or any(len(vector) != len(names) or not np.isfinite(vector).all() for vector in vectors):
-        raise ValueError(f"attributes must have {len(names) or 'some'} finite numbers for each image, one for each name")
+        raise ValueError(
+            f"attributes must have {len(names) or 'some'} finite numbers for each image, one for each name"
+        )
     if len(vectors) * len(names) > _MAX_VECTOR_VALUES:
-        raise ValueError(f"attributes has {len(vectors)} different vectors of {len(names)} numbers; use at most {_MAX_VECTOR_VALUES} numbers")
+        raise ValueError(
+            f"attributes has {len(vectors)} different vectors of {len(names)} numbers; "
+            f"use at most {_MAX_VECTOR_VALUES} numbers"
+        )
     if any("," in name or "=" in name for name in names):
-        raise ValueError("names has a name with ',' or '=', which separate attributes in divco generate --condition; rename it")
-    return {"names": [], "attributes": _list_names("attributes", [], names), "vectors": [vector.tolist() for vector in vectors]}
+        raise ValueError(
+            "names has a name with ',' or '=', which separate attributes in divco generate --condition; rename it"
+        )
+    return {
+        "names": [],
+        "attributes": _list_names("attributes", [], names),
+        "vectors": [vector.tolist() for vector in vectors],
+    }
 
 
 def _list_names(kind, labels, names):
     if names is None:
-        names = sorted(set(labels), key=lambda name: (float(name) if re.fullmatch(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)", name) else math.inf, name))
+        names = sorted(
+            set(labels),
+            key=lambda name: (
+                float(name) if re.fullmatch(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)", name) else math.inf,
+                name,
+            ),
+        )
     names = [_name_of(name) for name in names]
     for name in names:
         if not 0 < len(name) <= 255 or not name.isprintable():

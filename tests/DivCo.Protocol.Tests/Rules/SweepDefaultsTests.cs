@@ -33,7 +33,7 @@ public sealed class SweepDefaultsTests
                 "lambda_l1",
                 "lambda_ms",
                 "lambda_z",
-                "model.architecture",
+                
                 "model.discriminator",
                 "model.encoder",
                 "model.generator",

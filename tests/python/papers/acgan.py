@@ -1,10 +1,12 @@
-"""ACGAN (Odena et al., ICML 2017): the discriminator gets no labels, and predicts them. Both networks minimise its class loss."""
+"""ACGAN (Odena et al., ICML 2017): the discriminator gets no labels, and predicts them.
 
+Both networks minimise its class loss.
+"""
+
+import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
-
-import divco
 
 CLASSES, LATENTS = 4, 10
 

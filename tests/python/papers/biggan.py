@@ -1,12 +1,12 @@
-"""BigGAN (Brock et al., ICLR 2019): a shared class embedding, a part of the latents for each block, attention, spectral norm in both networks,
+"""BigGAN (Brock et al., ICLR 2019): a shared class embedding, a part of the latents for each block, attention, spectral
+norm in both networks,
 a projection discriminator, the hinge loss, and two updates of the discriminator in each step."""
 
+import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
-
-import divco
 
 CLASSES, SHARED, CHUNK = 4, 6, 3
 

@@ -1,10 +1,11 @@
-"""CycleGAN (Zhu et al., ICCV 2017): residual generators, patch discriminators, least squares, and the cycle and identity losses."""
+"""CycleGAN (Zhu et al., ICCV 2017): residual generators, patch discriminators, least squares, and the cycle and
+identity losses.
+"""
 
+import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
-
-import divco
 
 
 def normed(convolution):

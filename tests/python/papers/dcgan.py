@@ -1,9 +1,10 @@
-"""DCGAN (Radford et al., ICLR 2016): neither network gets labels, and the discriminator returns probabilities for BCELoss."""
-
-import torch
-from torch import nn
+"""DCGAN (Radford et al., ICLR 2016): neither network gets labels, and the discriminator returns probabilities for
+BCELoss.
+"""
 
 import divco
+import torch
+from torch import nn
 
 LATENTS = 10
 

@@ -1,10 +1,11 @@
-"""pix2pix (Isola et al., CVPR 2017): a U-Net with dropout and without latents, a patch discriminator, cross entropy and L1."""
+"""pix2pix (Isola et al., CVPR 2017): a U-Net with dropout and without latents, a patch discriminator, cross entropy and
+L1.
+"""
 
+import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
-
-import divco
 
 
 class UNet(nn.Module):

@@ -1,13 +1,16 @@
-"""SPADE (Park et al., CVPR 2019): norms that the input image modulates, and patch discriminators on two scales. The objective is that of
-pix2pixHD with the hinge loss: it adds feature matching and a perceptual loss. A small random network stands in for VGG-19."""
+"""SPADE (Park et al., CVPR 2019): norms that the input image modulates, and patch discriminators on two scales.
 
+The objective is that of
+pix2pixHD with the hinge loss: it adds feature matching and a perceptual loss.
+A small random network stands in for VGG-19.
+"""
+
+import divco
 import torch
+from divco.losses import FeatureMatching, Perceptual
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
-
-import divco
-from divco.losses import FeatureMatching, Perceptual
 
 LATENTS, STAGE_WEIGHTS = 8, (1 / 4, 1)
 

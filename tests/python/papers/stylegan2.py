@@ -1,10 +1,11 @@
-"""StyleGAN2 (Karras et al., CVPR 2020): modulated convolutions, noise, a linear output, minibatch deviation, the non-saturating loss and R1."""
+"""StyleGAN2 (Karras et al., CVPR 2020): modulated convolutions, noise, a linear output, minibatch deviation, the
+non-saturating loss and R1.
+"""
 
+import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
-
-import divco
 
 LATENTS, CLASSES, WIDTH, GROUP, GAMMA = 8, 4, 6, 4, 10
 

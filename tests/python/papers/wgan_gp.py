@@ -1,9 +1,10 @@
-"""WGAN-GP (Gulrajani et al., NeurIPS 2017), algorithm 1: five updates of a critic with layer norm, then one of the generator."""
-
-import torch
-from torch import nn
+"""WGAN-GP (Gulrajani et al., NeurIPS 2017), algorithm 1: five updates of a critic with layer norm, then one of the
+generator.
+"""
 
 import divco
+import torch
+from torch import nn
 
 from .acgan import CLASSES, LATENTS, Generator
 

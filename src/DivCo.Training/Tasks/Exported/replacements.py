@@ -1,9 +1,22 @@
-# TorchScript functions that replace operators of libtorch in exported networks. Each takes the arguments of its operator, and its results differ only
-# by rounding. TorchScript identifies types by numbers: 4 is int64, 6 is float32, and 11 is bool. A function may only call those above it.
+# TorchScript functions that replace operators of libtorch in exported networks.
+# Each takes the arguments of its operator, and its results differ only
+# by rounding. TorchScript identifies types by numbers: 4 is int64, 6 is float32, and 11 is bool.
+# A function may only call those above it.
 
 # Attention for which the caller provides the dropout mask. Unlike libtorch's kernels, it has a second derivative.
 
-def dropping_attention(kept: Optional[Tensor], query: Tensor, key: Tensor, value: Tensor, attn_mask: Optional[Tensor] = None, dropout_p: float = 0.0, is_causal: bool = False, scale: Optional[float] = None, enable_gqa: bool = False) -> Tensor:
+
+def dropping_attention(
+    kept: Optional[Tensor],
+    query: Tensor,
+    key: Tensor,
+    value: Tensor,
+    attn_mask: Optional[Tensor] = None,
+    dropout_p: float = 0.0,
+    is_causal: bool = False,
+    scale: Optional[float] = None,
+    enable_gqa: bool = False,
+) -> Tensor:
     if enable_gqa:
         key = torch.repeat_interleave(key, query.size(-3) // key.size(-3), -3)
         value = torch.repeat_interleave(value, query.size(-3) // value.size(-3), -3)
@@ -23,14 +36,21 @@ def dropping_attention(kept: Optional[Tensor], query: Tensor, key: Tensor, value
         weights = weights * kept.to(weights.dtype)
     return torch.matmul(weights, value)
 
+
 # This kernel has no second derivative either.
+
 
 def hardsigmoid_for_r1(input: Tensor) -> Tensor:
     return torch.clamp(input / 6.0 + 0.5, 0.0, 1.0)
 
-# cuDNN's recurrent layers have no second derivative, and print a warning in each call. These follow the documentation of nn.LSTM and nn.GRU.
 
-def recurrent(x: Tensor, hx: List[Tensor], params: List[Tensor], has_biases: bool, layers: int, directions: int, time: int) -> Tuple[Tensor, Tensor, Tensor]:
+# cuDNN's recurrent layers have no second derivative, and print a warning in each call.
+# These follow the documentation of nn.LSTM and nn.GRU.
+
+
+def recurrent(
+    x: Tensor, hx: List[Tensor], params: List[Tensor], has_biases: bool, layers: int, directions: int, time: int
+) -> Tuple[Tensor, Tensor, Tensor]:
     count = len(params) // (layers * directions)
     hs: List[Tensor] = []
     cs: List[Tensor] = []
@@ -38,7 +58,7 @@ def recurrent(x: Tensor, hx: List[Tensor], params: List[Tensor], has_biases: boo
         outputs: List[Tensor] = []
         for direction in range(directions):
             n = layer * directions + direction
-            w, h, c = params[n * count:(n + 1) * count], hx[0][n], hx[-1][n]
+            w, h, c = params[n * count : (n + 1) * count], hx[0][n], hx[-1][n]
             steps = torch.unbind(torch.linear(x, w[0], w[2] if has_biases else None), time)
             for i in range(len(steps)):
                 t = len(steps) - 1 - i if direction == 1 else i
@@ -59,14 +79,38 @@ def recurrent(x: Tensor, hx: List[Tensor], params: List[Tensor], has_biases: boo
         x = torch.cat(outputs, -1)
     return x, torch.stack(hs), torch.stack(cs)
 
-def lstm_on_gpu(input: Tensor, hx: List[Tensor], params: List[Tensor], has_biases: bool, num_layers: int, dropout: float, train: bool, bidirectional: bool, batch_first: bool) -> Tuple[Tensor, Tensor, Tensor]:
+
+def lstm_on_gpu(
+    input: Tensor,
+    hx: List[Tensor],
+    params: List[Tensor],
+    has_biases: bool,
+    num_layers: int,
+    dropout: float,
+    train: bool,
+    bidirectional: bool,
+    batch_first: bool,
+) -> Tuple[Tensor, Tensor, Tensor]:
     return recurrent(input, hx, params, has_biases, num_layers, 1 + int(bidirectional), int(batch_first))
 
-def gru_on_gpu(input: Tensor, hx: Tensor, params: List[Tensor], has_biases: bool, num_layers: int, dropout: float, train: bool, bidirectional: bool, batch_first: bool) -> Tuple[Tensor, Tensor]:
+
+def gru_on_gpu(
+    input: Tensor,
+    hx: Tensor,
+    params: List[Tensor],
+    has_biases: bool,
+    num_layers: int,
+    dropout: float,
+    train: bool,
+    bidirectional: bool,
+    batch_first: bool,
+) -> Tuple[Tensor, Tensor]:
     output, h, _ = recurrent(input, [hx], params, has_biases, num_layers, 1 + int(bidirectional), int(batch_first))
     return output, h
 
+
 # Operators whose kernels add numbers in a varying order on GPUs.
+
 
 def padded(x: Tensor, dim: int, before: int, after: int, mirrors: bool) -> Tensor:
     size, left, right = x.size(dim), max(before, 0), max(after, 0)
@@ -81,6 +125,7 @@ def padded(x: Tensor, dim: int, before: int, after: int, mirrors: bool) -> Tenso
         x = torch.narrow(x, dim, left - before, size + before + after).contiguous()
     return x
 
+
 def pad_on_gpu(input: Tensor, pad: List[int], mode: str = "constant", value: Optional[float] = None) -> Tensor:
     x = input
     if mode == "reflect" or mode == "replicate":
@@ -90,26 +135,34 @@ def pad_on_gpu(input: Tensor, pad: List[int], mode: str = "constant", value: Opt
         x = torch.pad(input, pad, mode, value)
     return x
 
+
 def reflection_pad1d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "reflect")
+
 
 def reflection_pad2d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "reflect")
 
+
 def reflection_pad3d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "reflect")
+
 
 def replication_pad1d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "replicate")
 
+
 def replication_pad2d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "replicate")
+
 
 def replication_pad3d_on_gpu(input: Tensor, padding: List[int]) -> Tensor:
     return pad_on_gpu(input, padding, "replicate")
 
+
 def along(x: Tensor, dim: int, weights: Tensor) -> Tensor:
     return torch.transpose(torch.matmul(torch.transpose(x, dim, -1), torch.t(weights).to(x.dtype)), dim, -1)
+
 
 def means(size: int, count: int, x: Tensor) -> Tensor:
     place = torch.arange(size, device=x.device)
@@ -119,6 +172,7 @@ def means(size: int, count: int, x: Tensor) -> Tensor:
     inside = torch.logical_and(place >= start, place < end)
     return inside.to(6) / (end - start)
 
+
 def adaptive_avg_pool2d_on_gpu(input: Tensor, output_size: List[int]) -> Tensor:
     height, width = input.size(-2), input.size(-1)
     rows, columns = output_size[0], output_size[1]
@@ -127,6 +181,7 @@ def adaptive_avg_pool2d_on_gpu(input: Tensor, output_size: List[int]) -> Tensor:
     else:
         x = along(along(input, -2, means(height, rows, input)), -1, means(width, columns, input))
     return x
+
 
 def adaptive_max_pool2d_on_gpu(input: Tensor, output_size: List[int]) -> Tuple[Tensor, Tensor]:
     height, width = input.size(-2), input.size(-1)
@@ -145,33 +200,59 @@ def adaptive_max_pool2d_on_gpu(input: Tensor, output_size: List[int]) -> Tuple[T
     sizes = input.size()[:-2] + [rows, columns]
     return torch.stack(values, -1).view(sizes), torch.stack(places, -1).view(sizes)
 
+
 def adaptive_avg_pool1d_on_gpu(input: Tensor, output_size: List[int]) -> Tensor:
     return adaptive_avg_pool2d_on_gpu(input.unsqueeze(-2), [1, output_size[0]]).squeeze(-2)
+
 
 def adaptive_max_pool1d_on_gpu(input: Tensor, output_size: List[int]) -> Tuple[Tensor, Tensor]:
     values, places = adaptive_max_pool2d_on_gpu(input.unsqueeze(-2), [1, output_size[0]])
     return values.squeeze(-2), places.squeeze(-2)
 
+
 # Volumes are pooled in two passes: first each slice, and then along the depth.
+
 
 def as_volume(columns: Tensor, slices: Tensor, input: Tensor) -> Tensor:
     return columns.reshape(input.size()[:-3] + [columns.size(1)] + slices.size()[-2:])
+
 
 def for_three_axes(sizes: Optional[List[int]], otherwise: List[int]) -> List[int]:
     if sizes is not None and len(sizes) > 0:
         otherwise = sizes
     return otherwise * (3 // len(otherwise))
 
-def avg_pool3d_on_gpu(input: Tensor, kernel_size: List[int], stride: Optional[List[int]] = None, padding: Optional[List[int]] = None, ceil_mode: bool = False, count_include_pad: bool = True, divisor_override: Optional[int] = None) -> Tensor:
+
+def avg_pool3d_on_gpu(
+    input: Tensor,
+    kernel_size: List[int],
+    stride: Optional[List[int]] = None,
+    padding: Optional[List[int]] = None,
+    ceil_mode: bool = False,
+    count_include_pad: bool = True,
+    divisor_override: Optional[int] = None,
+) -> Tensor:
     kernel = for_three_axes(kernel_size, [1])
     steps = for_three_axes(stride, kernel)
     pads = for_three_axes(padding, [0])
-    slices = torch.avg_pool2d(input.flatten(0, -4), kernel[1:], steps[1:], pads[1:], ceil_mode, count_include_pad, divisor_override)
+    slices = torch.avg_pool2d(
+        input.flatten(0, -4), kernel[1:], steps[1:], pads[1:], ceil_mode, count_include_pad, divisor_override
+    )
     divisor = None if divisor_override is None else 1
-    columns = torch.avg_pool2d(slices.flatten(2), [kernel[0], 1], [steps[0], 1], [pads[0], 0], ceil_mode, count_include_pad, divisor)
+    columns = torch.avg_pool2d(
+        slices.flatten(2), [kernel[0], 1], [steps[0], 1], [pads[0], 0], ceil_mode, count_include_pad, divisor
+    )
     return as_volume(columns, slices, input)
 
-def max_pool3d_on_gpu(input: Tensor, kernel_size: List[int], stride: Optional[List[int]] = None, padding: Optional[List[int]] = None, dilation: Optional[List[int]] = None, ceil_mode: bool = False) -> Tensor:
+
+def max_pool3d_on_gpu(
+    input: Tensor,
+    kernel_size: List[int],
+    stride: Optional[List[int]] = None,
+    padding: Optional[List[int]] = None,
+    dilation: Optional[List[int]] = None,
+    ceil_mode: bool = False,
+) -> Tensor:
     kernel = for_three_axes(kernel_size, [1])
     steps = for_three_axes(stride, kernel)
     pads = for_three_axes(padding, [0])
@@ -180,10 +261,12 @@ def max_pool3d_on_gpu(input: Tensor, kernel_size: List[int], stride: Optional[Li
     columns = torch.max_pool2d(slices.flatten(2), [kernel[0], 1], [steps[0], 1], [pads[0], 0], [gaps[0], 1], ceil_mode)
     return as_volume(columns, slices, input)
 
+
 def adaptive_avg_pool3d_on_gpu(input: Tensor, output_size: List[int]) -> Tensor:
     slices = adaptive_avg_pool2d_on_gpu(input.flatten(0, -4), output_size[1:])
     columns = along(slices.flatten(2), 1, means(input.size(-3), output_size[0], input))
     return as_volume(columns, slices, input)
+
 
 def adaptive_max_pool3d_on_gpu(input: Tensor, output_size: List[int]) -> Tuple[Tensor, Tensor]:
     slices, places = adaptive_max_pool2d_on_gpu(input, output_size[1:])
@@ -191,12 +274,15 @@ def adaptive_max_pool3d_on_gpu(input: Tensor, output_size: List[int]) -> Tuple[T
     depths = depths.transpose(-3, -1)
     return values.transpose(-3, -1), torch.gather(places, -3, depths) + depths * (input.size(-2) * input.size(-1))
 
+
 # The kernel of Keys (1981), with a = -0.75, for distances up to 2.
+
 
 def cubic_weight(distance: Tensor) -> Tensor:
     inner = ((1.25 * distance - 2.25) * distance) * distance + 1.0
     outer = ((-0.75 * distance + 3.75) * distance - 6.0) * distance + 3.0
     return torch.where(distance <= 1.0, inner, outer)
+
 
 def interpolation(size: int, count: int, scale: float, align: bool, cubic: bool, x: Tensor) -> Tensor:
     place = torch.arange(size, device=x.device, dtype=6)
@@ -220,7 +306,9 @@ def interpolation(size: int, count: int, scale: float, align: bool, cubic: bool,
         weights = torch.clamp(1.0 - torch.abs(at - place), min=0.0)
     return weights
 
+
 # Only the backward passes of these kernels vary. So they can compute their own weights, by resizing an identity matrix.
+
 
 def antialiasing(size: int, count: int, scale: float, align: bool, cubic: bool, x: Tensor) -> Tensor:
     identity = torch.eye(size, device=x.device, dtype=6).view([1, 1, size, size])
@@ -230,7 +318,10 @@ def antialiasing(size: int, count: int, scale: float, align: bool, cubic: bool, 
         weights = torch._upsample_bilinear2d_aa(identity, [size, count], align, None, scale)
     return torch.t(weights[0, 0])
 
-def resized(x: Tensor, sizes: Optional[List[int]], scales: List[float], align: bool, cubic: bool, antialias: bool = False) -> Tensor:
+
+def resized(
+    x: Tensor, sizes: Optional[List[int]], scales: List[float], align: bool, cubic: bool, antialias: bool = False
+) -> Tensor:
     for i in range(len(scales)):
         dim = i - len(scales)
         count = int(float(x.size(dim)) * scales[i])
@@ -242,55 +333,124 @@ def resized(x: Tensor, sizes: Optional[List[int]], scales: List[float], align: b
             x = along(x, dim, interpolation(x.size(dim), count, scales[i], align, cubic, x))
     return x
 
+
 def number(scale: Optional[float]) -> float:
     known = 0.0
     if scale is not None:
         known = scale
     return known
 
-def upsample_linear1d_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales: Optional[float] = None) -> Tensor:
+
+def upsample_linear1d_on_gpu(
+    input: Tensor, output_size: List[int], align_corners: bool, scales: Optional[float] = None
+) -> Tensor:
     return resized(input, output_size, [number(scales)], align_corners, False)
 
-def upsample_bilinear2d_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales_h: Optional[float] = None, scales_w: Optional[float] = None) -> Tensor:
+
+def upsample_bilinear2d_on_gpu(
+    input: Tensor,
+    output_size: List[int],
+    align_corners: bool,
+    scales_h: Optional[float] = None,
+    scales_w: Optional[float] = None,
+) -> Tensor:
     return resized(input, output_size, [number(scales_h), number(scales_w)], align_corners, False)
 
-def upsample_bicubic2d_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales_h: Optional[float] = None, scales_w: Optional[float] = None) -> Tensor:
+
+def upsample_bicubic2d_on_gpu(
+    input: Tensor,
+    output_size: List[int],
+    align_corners: bool,
+    scales_h: Optional[float] = None,
+    scales_w: Optional[float] = None,
+) -> Tensor:
     return resized(input, output_size, [number(scales_h), number(scales_w)], align_corners, True)
 
-def upsample_trilinear3d_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales_d: Optional[float] = None, scales_h: Optional[float] = None, scales_w: Optional[float] = None) -> Tensor:
+
+def upsample_trilinear3d_on_gpu(
+    input: Tensor,
+    output_size: List[int],
+    align_corners: bool,
+    scales_d: Optional[float] = None,
+    scales_h: Optional[float] = None,
+    scales_w: Optional[float] = None,
+) -> Tensor:
     return resized(input, output_size, [number(scales_d), number(scales_h), number(scales_w)], align_corners, False)
 
-def _upsample_bilinear2d_aa_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales_h: Optional[float] = None, scales_w: Optional[float] = None) -> Tensor:
+
+def _upsample_bilinear2d_aa_on_gpu(
+    input: Tensor,
+    output_size: List[int],
+    align_corners: bool,
+    scales_h: Optional[float] = None,
+    scales_w: Optional[float] = None,
+) -> Tensor:
     return resized(input, output_size, [number(scales_h), number(scales_w)], align_corners, False, antialias=True)
 
-def _upsample_bicubic2d_aa_on_gpu(input: Tensor, output_size: List[int], align_corners: bool, scales_h: Optional[float] = None, scales_w: Optional[float] = None) -> Tensor:
+
+def _upsample_bicubic2d_aa_on_gpu(
+    input: Tensor,
+    output_size: List[int],
+    align_corners: bool,
+    scales_h: Optional[float] = None,
+    scales_w: Optional[float] = None,
+) -> Tensor:
     return resized(input, output_size, [number(scales_h), number(scales_w)], align_corners, True, antialias=True)
 
-def scaled(input: Tensor, output_size: Optional[List[int]], align: bool, scale_factors: Optional[List[float]], cubic: bool, antialias: bool = False) -> Tensor:
+
+def scaled(
+    input: Tensor,
+    output_size: Optional[List[int]],
+    align: bool,
+    scale_factors: Optional[List[float]],
+    cubic: bool,
+    antialias: bool = False,
+) -> Tensor:
     scales = [0.0] * (input.dim() - 2)
     if scale_factors is not None:
         scales = scale_factors
     return resized(input, output_size, scales, align, cubic, antialias)
 
-def upsample_linear1d_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def upsample_linear1d_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, False)
 
-def upsample_bilinear2d_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def upsample_bilinear2d_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, False)
 
-def upsample_bicubic2d_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def upsample_bicubic2d_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, True)
 
-def upsample_trilinear3d_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def upsample_trilinear3d_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, False)
 
-def _upsample_bilinear2d_aa_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def _upsample_bilinear2d_aa_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, False, antialias=True)
 
-def _upsample_bicubic2d_aa_vec_on_gpu(input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]) -> Tensor:
+
+def _upsample_bicubic2d_aa_vec_on_gpu(
+    input: Tensor, output_size: Optional[List[int]], align_corners: bool, scale_factors: Optional[List[float]]
+) -> Tensor:
     return scaled(input, output_size, align_corners, scale_factors, True, antialias=True)
 
-# grid_sample of images and volumes. Its modes are 0: bilinear, 1: nearest and 2: bicubic. Its paddings are 0: zeros, 1: border and 2: reflection.
+
+# grid_sample of images and volumes. Its modes are 0: bilinear, 1: nearest and 2: bicubic.
+# Its paddings are 0: zeros, 1: border and 2: reflection.
+
 
 def moved_inside(at: Tensor, size: int, padding: int, align: bool) -> Tensor:
     if padding == 2 and size > 1:
@@ -300,6 +460,7 @@ def moved_inside(at: Tensor, size: int, padding: int, align: bool) -> Tensor:
     if padding != 0:
         at = torch.hardtanh(at, 0, size - 1)  # unlike clamp, it has no gradient on the border
     return at
+
 
 def find_taps(coordinates: Tensor, size: int, mode: int, padding: int, align: bool) -> Tuple[Tensor, Tensor]:
     at = (coordinates.unsqueeze(-1) + 1.0) / 2.0
@@ -319,7 +480,10 @@ def find_taps(coordinates: Tensor, size: int, mode: int, padding: int, align: bo
     inside = torch.clamp(places.to(4), 0, size - 1)
     return inside, weights * (inside == places)
 
-def grid_sampler_on_gpu(input: Tensor, grid: Tensor, interpolation_mode: int, padding_mode: int, align_corners: bool) -> Tensor:
+
+def grid_sampler_on_gpu(
+    input: Tensor, grid: Tensor, interpolation_mode: int, padding_mode: int, align_corners: bool
+) -> Tensor:
     rows, channels = input.size(0), input.size(1)
     points = grid.flatten(1, -2).to(torch.promote_types(grid.dtype, 6))
     places = torch.arange(rows, device=input.device).view([rows, 1, 1])
@@ -334,10 +498,15 @@ def grid_sampler_on_gpu(input: Tensor, grid: Tensor, interpolation_mode: int, pa
     sampled = torch.sum(values * weights.unsqueeze(-1), [2]).to(torch.result_type(input, grid))
     return sampled.transpose(1, 2).contiguous().view([rows, channels] + grid.size()[1:-1])
 
-def grid_sampler_for_r1(input: Tensor, grid: Tensor, interpolation_mode: int, padding_mode: int, align_corners: bool) -> Tensor:
+
+def grid_sampler_for_r1(
+    input: Tensor, grid: Tensor, interpolation_mode: int, padding_mode: int, align_corners: bool
+) -> Tensor:
     return grid_sampler_on_gpu(input, grid, interpolation_mode, padding_mode, align_corners)
 
+
 # The sum over a map of labels varies, but that over a list of labels doesn't. Reduction 0 sums nothing.
+
 
 def listed_labels(input: Tensor, target: Tensor, reduction: int) -> Tuple[Tensor, Tensor]:
     if input.dim() > 2 and target.dim() < input.dim() and reduction != 0:
@@ -345,15 +514,28 @@ def listed_labels(input: Tensor, target: Tensor, reduction: int) -> Tuple[Tensor
         target = target.flatten()
     return input, target
 
-def nll_loss_nd_on_gpu(input: Tensor, target: Tensor, weight: Optional[Tensor] = None, reduction: int = 1, ignore_index: int = -100) -> Tensor:
+
+def nll_loss_nd_on_gpu(
+    input: Tensor, target: Tensor, weight: Optional[Tensor] = None, reduction: int = 1, ignore_index: int = -100
+) -> Tensor:
     scores, labels = listed_labels(input, target, reduction)
     return torch.nll_loss_nd(scores, labels, weight, reduction, ignore_index)
 
-def cross_entropy_loss_on_gpu(input: Tensor, target: Tensor, weight: Optional[Tensor] = None, reduction: int = 1, ignore_index: int = -100, label_smoothing: float = 0.0) -> Tensor:
+
+def cross_entropy_loss_on_gpu(
+    input: Tensor,
+    target: Tensor,
+    weight: Optional[Tensor] = None,
+    reduction: int = 1,
+    ignore_index: int = -100,
+    label_smoothing: float = 0.0,
+) -> Tensor:
     scores, labels = listed_labels(input, target, reduction)
     return torch.cross_entropy_loss(scores, labels, weight, reduction, ignore_index, label_smoothing)
 
+
 # The scan of Hillis and Steele (1986).
+
 
 def cumprod_on_gpu(input: Tensor, dim: int, dtype: Optional[int] = None) -> Tensor:
     x = input.to(torch.promote_types(input.dtype, 4) if dtype is None else dtype, copy=True)
@@ -363,6 +545,7 @@ def cumprod_on_gpu(input: Tensor, dim: int, dtype: Optional[int] = None) -> Tens
         x = torch.cat([x.narrow(dim, 0, done), x.narrow(dim, done, rest) * x.narrow(dim, 0, rest)], dim)
         done *= 2
     return x
+
 
 def cumsum_on_gpu(input: Tensor, dim: int, dtype: Optional[int] = None) -> Tensor:
     x = input

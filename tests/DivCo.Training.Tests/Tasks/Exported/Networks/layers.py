@@ -1,7 +1,9 @@
-"""Exports discriminators that each use one kind of layer: python3 layers.py [NAME...] writes layer-NAME.pt2, for all kinds if none is named.
+"""Exports discriminators that each use one kind of layer: python3 layers.py [NAME...] writes layer-NAME.pt2, for all
+kinds if none is named.
 
 They take four classes and grey images of 32 x 32. Each layer gets maps of the shape [rows, 8, 8, 8].
 """
+
 import sys
 
 import torch
@@ -12,6 +14,7 @@ from torch.nn import functional as F
 
 class Call(nn.Module):
     """A function as a layer. The function gets the maps, and then the modules."""
+
     def __init__(self, function, *modules):
         super().__init__()
         self.function, self.parts = function, nn.ModuleList(modules)
@@ -22,6 +25,7 @@ class Call(nn.Module):
 
 class Table(nn.Module):
     """Has an integer buffer, like the relative position bias of the Swin transformer."""
+
     def __init__(self):
         super().__init__()
         self.table = nn.Parameter(torch.zeros(15))
@@ -33,6 +37,7 @@ class Table(nn.Module):
 
 class Mixed(nn.Module):
     """Has a layer of each kind that runs on GPUs, in bf16 or with R1 only because DivCo changes it."""
+
     def __init__(self):
         super().__init__()
         self.attention = nn.TransformerEncoderLayer(16, 2, 8, 0.0, batch_first=True)
@@ -94,8 +99,12 @@ MODULES = dict(
     gru=lambda: Call(lambda x, layer: layer(x.mean(1))[0], nn.GRU(8, 8, batch_first=True)),
     lstm_cell=lambda: Call(lambda x, layer: layer(x.mean((2, 3)))[0], nn.LSTMCell(8, 8)),
     gru_cell=lambda: Call(lambda x, layer: layer(x.mean((2, 3))), nn.GRUCell(8, 8)),
-    transformer=lambda: Call(lambda x, layer: layer(sequence(x)), nn.TransformerEncoderLayer(8, 1, 16, 0.0, batch_first=True)),
-    heads=lambda: Call(lambda x, layer: layer(x.flatten(2)), nn.TransformerEncoderLayer(64, 4, 64, 0.0, batch_first=True)),
+    transformer=lambda: Call(
+        lambda x, layer: layer(sequence(x)), nn.TransformerEncoderLayer(8, 1, 16, 0.0, batch_first=True)
+    ),
+    heads=lambda: Call(
+        lambda x, layer: layer(x.flatten(2)), nn.TransformerEncoderLayer(64, 4, 64, 0.0, batch_first=True)
+    ),
     bilinear=lambda: Call(lambda x, layer: layer(x, x), nn.Bilinear(8, 8, 8)),
 )
 
@@ -115,8 +124,8 @@ FUNCTIONS = dict(
     maximum=lambda x: x.max(1)[0],
     prod=lambda x: x.prod(1),
     prod_of_all=lambda x: x * x[0, 0, 0].prod(),
-    scatter=lambda x: x.scatter(1, x.argsort(1), x ** 2),
-    scatter_add=lambda x: x.scatter_add(1, x.argsort(1), x ** 2),
+    scatter=lambda x: x.scatter(1, x.argsort(1), x**2),
+    scatter_add=lambda x: x.scatter_add(1, x.argsort(1), x**2),
     index_add=lambda x: x.index_add(1, four(x), x[:, :4].exp()),
     index_copy=lambda x: x.index_copy(1, four(x), x[:, :4].softmax(1)),
     index_fill=lambda x: x.index_fill(1, four(x), 0),
@@ -135,7 +144,16 @@ FUNCTIONS = dict(
     affine_grid=lambda x: F.affine_grid(x[:, 0, :2, :3], [x.shape[0], 1, 4, 4], False),
     lerp=lambda x: torch.lerp(x, x.exp(), x.sigmoid()),
     cross=lambda x: torch.linalg.cross(x[..., :3], x[..., :3].exp()),
-    activations=lambda x: F.mish(x) + F.gelu(x) + F.silu(x) + F.elu(x) + F.hardswish(x) + F.softplus(x) + F.logsigmoid(x) + F.hardsigmoid(x),
+    activations=lambda x: (
+        F.mish(x)
+        + F.gelu(x)
+        + F.silu(x)
+        + F.elu(x)
+        + F.hardswish(x)
+        + F.softplus(x)
+        + F.logsigmoid(x)
+        + F.hardsigmoid(x)
+    ),
     glu=lambda x: F.glu(x, 1),
     special=lambda x: x.sinc() + x.erf() + x.tanh().mul(0.5).erfinv(),
     kron=lambda x: x * torch.kron(x[0, 0, :2, :2], x[0, 0, :4, :4]),

@@ -1,4 +1,8 @@
-"""Exports the networks in this folder with PyTorch 2.14: python3 networks.py. They have ten latents, four classes and grey images of 32 x 32."""
+"""Exports the networks in this folder with PyTorch 2.14: python3 networks.py.
+
+They have ten latents, four classes and grey images of 32 x 32.
+"""
+
 import torch
 from torch import nn
 from torch.export import Dim, export, save
@@ -7,6 +11,7 @@ from torch.nn.utils.parametrizations import spectral_norm
 
 class Up(nn.ConvTranspose2d):
     """A layer of the built-in generator, with the same tensor names."""
+
     def __init__(self, inputs, outputs, first=False, norm=True):
         super().__init__(inputs, outputs, 4, 1 if first else 2, 0 if first else 1)
         self.norm = nn.InstanceNorm2d(outputs, affine=True) if norm else nn.Identity()
@@ -21,7 +26,12 @@ class Down(nn.Conv2d):
 class DcganGenerator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.layer1, self.layer2, self.layer3, self.layer4 = Up(14, 16, first=True), Up(16, 8), Up(8, 4), Up(4, 1, norm=False)
+        self.layer1, self.layer2, self.layer3, self.layer4 = (
+            Up(14, 16, first=True),
+            Up(16, 8),
+            Up(8, 4),
+            Up(4, 1, norm=False),
+        )
 
     def forward(self, latents, labels):
         x = torch.cat([latents, labels], 1).view(latents.shape[0], -1, 1, 1)
@@ -33,7 +43,12 @@ class DcganGenerator(nn.Module):
 class DcganDiscriminator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.layer1, self.layer2, self.layer3, self.layer4 = Down(5, 4, norm=False), Down(4, 8), Down(8, 16), nn.Conv2d(16, 1, 4)
+        self.layer1, self.layer2, self.layer3, self.layer4 = (
+            Down(5, 4, norm=False),
+            Down(4, 8),
+            Down(8, 16),
+            nn.Conv2d(16, 1, 4),
+        )
 
     def forward(self, images, labels):
         x = torch.cat([images, labels[:, :, None, None].expand(-1, -1, *images.shape[2:])], 1)
@@ -44,15 +59,21 @@ class DcganDiscriminator(nn.Module):
 
 class LogitsAlone(DcganDiscriminator):
     """Returns only logits, as most published discriminators do."""
+
     def forward(self, images, labels):
         return super().forward(images, labels)[0]
 
 
 class Attention(nn.Module):
     """Self-attention, as in SAGAN (Zhang et al., ICML 2019)."""
+
     def __init__(self, channels):
         super().__init__()
-        self.query, self.key, self.value = nn.Conv2d(channels, 2, 1), nn.Conv2d(channels, 2, 1), nn.Conv2d(channels, channels, 1)
+        self.query, self.key, self.value = (
+            nn.Conv2d(channels, 2, 1),
+            nn.Conv2d(channels, 2, 1),
+            nn.Conv2d(channels, channels, 1),
+        )
         self.gamma = nn.Parameter(torch.full([1], 0.5))
 
     def forward(self, x):
@@ -62,11 +83,24 @@ class Attention(nn.Module):
 
 class Generator(nn.Module):
     """Upsampling, batch norm and attention."""
+
     def __init__(self, share=0.0):
         super().__init__()
         self.net = nn.Sequential(
-            nn.Linear(14, 8 * 8 * 8), nn.Unflatten(1, (8, 8, 8)), nn.BatchNorm2d(8), nn.ReLU(), Attention(8), nn.Upsample(scale_factor=2),
-            nn.Conv2d(8, 4, 3, 1, 1), nn.BatchNorm2d(4), nn.ReLU(), nn.Dropout(share), nn.Upsample(scale_factor=2, mode="bilinear"), nn.Conv2d(4, 1, 3, 1, 1), nn.Tanh())
+            nn.Linear(14, 8 * 8 * 8),
+            nn.Unflatten(1, (8, 8, 8)),
+            nn.BatchNorm2d(8),
+            nn.ReLU(),
+            Attention(8),
+            nn.Upsample(scale_factor=2),
+            nn.Conv2d(8, 4, 3, 1, 1),
+            nn.BatchNorm2d(4),
+            nn.ReLU(),
+            nn.Dropout(share),
+            nn.Upsample(scale_factor=2, mode="bilinear"),
+            nn.Conv2d(4, 1, 3, 1, 1),
+            nn.Tanh(),
+        )
 
     def forward(self, latents, labels):
         return self.net(torch.cat([latents, labels], 1))
@@ -74,16 +108,25 @@ class Generator(nn.Module):
 
 class GeneratorOfNumbers(Generator):
     """Takes classes as numbers, as most published networks do."""
+
     def forward(self, latents, numbers):
         return super().forward(latents, nn.functional.embedding(numbers, torch.eye(4)))
 
 
 class Discriminator(nn.Module):
     """Spectral norm, batch norm and a projection of the label, as in SNGAN (Miyato and Koyama, ICLR 2018)."""
+
     def __init__(self):
         super().__init__()
         self.trunk = nn.Sequential(
-            spectral_norm(nn.Conv2d(1, 4, 4, 2, 1)), nn.LeakyReLU(0.2), Attention(4), spectral_norm(nn.Conv2d(4, 8, 4, 2, 1)), nn.BatchNorm2d(8), nn.LeakyReLU(0.2), nn.AvgPool2d(2))
+            spectral_norm(nn.Conv2d(1, 4, 4, 2, 1)),
+            nn.LeakyReLU(0.2),
+            Attention(4),
+            spectral_norm(nn.Conv2d(4, 8, 4, 2, 1)),
+            nn.BatchNorm2d(8),
+            nn.LeakyReLU(0.2),
+            nn.AvgPool2d(2),
+        )
         self.judge, self.embed = spectral_norm(nn.Linear(128, 1)), nn.Linear(4, 128, bias=False)
 
     def forward(self, images, labels):
@@ -93,10 +136,15 @@ class Discriminator(nn.Module):
 
 class Translator(nn.Module):
     """A small U-Net from an image and a latent, as in pix2pix (Isola et al., CVPR 2017)."""
+
     def __init__(self):
         super().__init__()
         self.down, self.inner = nn.Conv2d(4, 4, 4, 2, 1), nn.Conv2d(4, 8, 4, 2, 1)
-        self.up, self.out, self.norm = nn.ConvTranspose2d(8, 4, 4, 2, 1), nn.ConvTranspose2d(8, 1, 4, 2, 1), nn.BatchNorm2d(8)
+        self.up, self.out, self.norm = (
+            nn.ConvTranspose2d(8, 4, 4, 2, 1),
+            nn.ConvTranspose2d(8, 1, 4, 2, 1),
+            nn.BatchNorm2d(8),
+        )
 
     def forward(self, inputs, latents):
         x = torch.cat([inputs, latents[:, :, None, None].expand(-1, -1, *inputs.shape[2:])], 1)
@@ -106,9 +154,15 @@ class Translator(nn.Module):
 
 class PatchDiscriminator(nn.Module):
     """Judges patches of an image beside its input."""
+
     def __init__(self):
         super().__init__()
-        self.trunk = nn.Sequential(spectral_norm(nn.Conv2d(2, 4, 4, 2, 1)), nn.LeakyReLU(0.2), spectral_norm(nn.Conv2d(4, 8, 4, 2, 1)), nn.LeakyReLU(0.2))
+        self.trunk = nn.Sequential(
+            spectral_norm(nn.Conv2d(2, 4, 4, 2, 1)),
+            nn.LeakyReLU(0.2),
+            spectral_norm(nn.Conv2d(4, 8, 4, 2, 1)),
+            nn.LeakyReLU(0.2),
+        )
         self.judge = nn.Conv2d(8, 1, 3, 1, 1)
 
     def forward(self, images, inputs):
@@ -118,6 +172,7 @@ class PatchDiscriminator(nn.Module):
 
 class Encoder(nn.Module):
     """Describes an image by 16 numbers."""
+
     def __init__(self):
         super().__init__()
         self.net = nn.Sequential(nn.Conv2d(1, 4, 4, 4), nn.BatchNorm2d(4), nn.ReLU(), nn.Flatten(), nn.Linear(256, 16))
@@ -126,7 +181,10 @@ class Encoder(nn.Module):
         return 10 * self.net(images)
 
 
-def write(network, inputs, file, rows=Dim("rows", min=1)):
+ANY_ROWS = Dim("rows", min=1)
+
+
+def write(network, inputs, file, rows=ANY_ROWS):
     save(export(network.train(), inputs, dynamic_shapes=({0: rows},) * len(inputs) if rows else None), file)
 
 
@@ -137,7 +195,11 @@ class NoisyGenerator(Generator):
 
 
 torch.manual_seed(1)
-latents, labels, images = torch.linspace(-1, 1, 40).view(4, 10), torch.eye(4), torch.linspace(-1, 1, 4096).view(4, 1, 32, 32)
+latents, labels, images = (
+    torch.linspace(-1, 1, 40).view(4, 10),
+    torch.eye(4),
+    torch.linspace(-1, 1, 4096).view(4, 1, 32, 32),
+)
 generator = Generator()
 write(DcganGenerator(), (latents, labels), "dcgan-generator.pt2")
 write(DcganDiscriminator(), (images, labels), "dcgan-discriminator.pt2")

@@ -1,7 +1,9 @@
 """Saves generators that return nothing but one kind of noise, as NAME.pt2.
 
-NAME.json has the mean and the standard deviation of PyTorch's noise. The networks take ten latents, four classes and grey images of 32 x 32.
+NAME.json has the mean and the standard deviation of PyTorch's noise.
+The networks take ten latents, four classes and grey images of 32 x 32.
 """
+
 import json
 
 import torch

@@ -1,8 +1,11 @@
 """Saves generators that each have one layer which torch.export may not keep: python3 parity.py [NAME...].
 
-For each layer, NAME.json has the error and the warnings of save_network, and what save_network changed. If NAME.pt2 was written, NAME.json also has
-PyTorch's results of one training call. The generators take ten latents and four classes, and each layer gets [rows, 16].
+For each layer, NAME.json has the error and the warnings of save_network, and what save_network changed.
+If NAME.pt2 was written, NAME.json also has
+PyTorch's results of one training call.
+The generators take ten latents and four classes, and each layer gets [rows, 16].
 """
+
 import json
 import pickle
 import random
@@ -19,6 +22,7 @@ from torch.utils.checkpoint import checkpoint
 
 class Layer(nn.Module):
     """Calls a function with itself and the result of a linear layer. Tensors among the attributes become buffers."""
+
     def __init__(self, function, **attributes):
         super().__init__()
         self.function, self.linear = function, nn.Linear(16, 16)
@@ -34,11 +38,15 @@ class Layer(nn.Module):
 
 def own(name, forward, backward):
     """Returns a layer with an autograd.Function. `backward` gets the gradient and the input."""
+
     def keep(context, x):
         context.save_for_backward(x)
         return forward(x)
 
-    members = dict(forward=staticmethod(keep), backward=staticmethod(lambda context, gradient: backward(gradient, *context.saved_tensors)))
+    members = dict(
+        forward=staticmethod(keep),
+        backward=staticmethod(lambda context, gradient: backward(gradient, *context.saved_tensors)),
+    )
     function = type(name, (torch.autograd.Function,), members)
     return Layer(lambda _, x: function.apply(x))
 
@@ -54,6 +62,7 @@ def hooked(hook):
         if x.requires_grad:
             x.register_hook(hook)
         return x
+
     return Layer(function)
 
 
@@ -148,23 +157,33 @@ LAYERS = dict(
     spectral_norm=lambda: nn.utils.parametrizations.spectral_norm(nn.Linear(16, 16)),
     old_spectral_norm=lambda: nn.utils.spectral_norm(nn.Linear(16, 16)),
     old_weight_norm=lambda: nn.utils.weight_norm(nn.Linear(16, 16)),
-    dropout=lambda: nn.Sequential(nn.Dropout(0.5), nn.AlphaDropout(0.5), Layer(lambda layer, x: F.dropout(x, 0.5, layer.training))),
-    transformer=lambda: Layer(lambda layer, x: layer.block(x.view(-1, 4, 4)).flatten(1), block=nn.TransformerEncoderLayer(4, 2, 8, batch_first=True)),
-
+    dropout=lambda: nn.Sequential(
+        nn.Dropout(0.5), nn.AlphaDropout(0.5), Layer(lambda layer, x: F.dropout(x, 0.5, layer.training))
+    ),
+    transformer=lambda: Layer(
+        lambda layer, x: layer.block(x.view(-1, 4, 4)).flatten(1),
+        block=nn.TransformerEncoderLayer(4, 2, 8, batch_first=True),
+    ),
     # save_network warns about these.
-    true_derivative=lambda: own("Swish", F.silu, lambda gradient, x: gradient * x.sigmoid() * (1 + x * (1 - x.sigmoid()))),
+    true_derivative=lambda: own(
+        "Swish", F.silu, lambda gradient, x: gradient * x.sigmoid() * (1 + x * (1 - x.sigmoid()))
+    ),
     watching_hook=lambda: hooked(lambda gradient: None),
     training_flag=lambda: Layer(lambda layer, x: x if layer.training else x / 2),
-
     # save_network refuses these.
     own_rounding=lambda: own("Round", lambda x: (4 * x).round() / 4, lambda gradient, x: gradient),
     own_reversal=lambda: own("Reverse", lambda x: x.view_as(x), lambda gradient, x: -gradient),
     own_clamp=lambda: own("Clamp", lambda x: x.clamp(-2, 2), lambda gradient, x: gradient),
     behind_a_gate=lambda: Layer(
-        lambda layer, x: x + layer.gate * layer.branch(x), gate=nn.Parameter(torch.zeros(1)), branch=own("Sign", torch.sign, lambda gradient, x: gradient)),
+        lambda layer, x: x + layer.gate * layer.branch(x),
+        gate=nn.Parameter(torch.zeros(1)),
+        branch=own("Sign", torch.sign, lambda gradient, x: gradient),
+    ),
     clipping_hook=lambda: hooked(lambda gradient: gradient.clamp(-1000, 1000)),
     weight_hook=lambda: with_hook(lambda layer: layer.weight.register_hook(torch.triu)),
-    backward_hook=lambda: with_hook(lambda layer: layer.register_full_backward_hook(lambda _, gradients, __: (-gradients[0],))),
+    backward_hook=lambda: with_hook(
+        lambda layer: layer.register_full_backward_hook(lambda _, gradients, __: (-gradients[0],))
+    ),
     reentrant_checkpoint=lambda: Layer(lambda layer, x: checkpoint(layer.linear, x, use_reentrant=True)),
     data=lambda: Layer(round_data),
     counter=lambda: Layer(switch_late, calls=0),
@@ -190,25 +209,44 @@ class Generator(nn.Module):
 
 def describe(network):
     """Returns all that save_network must leave as it is, in a form that can be compared."""
+
     def plain(value):
         if isinstance(value, torch.Tensor):
-            return id(value), value.data_ptr(), value.dtype, value.tolist(), value.is_leaf and value.grad is not None and value.grad.tolist()
+            return (
+                id(value),
+                value.data_ptr(),
+                value.dtype,
+                value.tolist(),
+                value.is_leaf and value.grad is not None and value.grad.tolist(),
+            )
         if isinstance(value, dict):
             return {key: plain(item) for key, item in value.items()}
         return pickle.dumps(value) if isinstance(value, (list, numpy.random.Generator)) else value
 
-    state = {f"{path}.{name}": plain(value) for path, layer in network.named_modules() for name, value in vars(layer).items()}
-    return {**state, "torch": torch.get_rng_state().tolist(), "random": random.getstate(), "numpy": pickle.dumps(numpy.random.get_state())}
+    state = {
+        f"{path}.{name}": plain(value) for path, layer in network.named_modules() for name, value in vars(layer).items()
+    }
+    return {
+        **state,
+        "torch": torch.get_rng_state().tolist(),
+        "random": random.getstate(),
+        "numpy": pickle.dumps(numpy.random.get_state()),
+    }
 
 
 def train(network, latents, labels):
     """Returns the results of a call whose loss is the sum of the squared pixels."""
     latents = latents.clone().requires_grad_()
     images = network.float().train()(latents, labels)
-    results = dict(images=images, **{name: buffer.clone() for name, buffer in network.named_buffers() if buffer.is_floating_point()})
+    results = dict(
+        images=images,
+        **{name: buffer.clone() for name, buffer in network.named_buffers() if buffer.is_floating_point()},
+    )
     network.zero_grad()
     images.square().sum().backward()
-    results.update({name: weight.grad for name, weight in network.named_parameters() if weight.requires_grad}, latents=latents.grad)
+    results.update(
+        {name: weight.grad for name, weight in network.named_parameters() if weight.requires_grad}, latents=latents.grad
+    )
     return {name: tensor.flatten().tolist() for name, tensor in results.items()}
 
 
@@ -217,13 +255,15 @@ for name in sys.argv[1:] or LAYERS:
     network = Generator(LAYERS[name]()).eval()
     network.net[0].double().bias.grad = torch.ones(16, dtype=torch.float64)
     before, report = describe(network), dict(error="")
-    with warnings.catch_warnings(record=True) as caught, torch.no_grad():       # the caller's mode must not matter
+    with warnings.catch_warnings(record=True) as caught, torch.no_grad():  # the caller's mode must not matter
         warnings.simplefilter("always")
         try:
             save_network(network, (torch.zeros(2, 10), torch.eye(4)[:2]), f"{name}.pt2")
         except ExportError as error:
             report["error"] = str(error)
-    report["warnings"] = "\n".join(str(warning.message) for warning in caught if warning.category is UserWarning and not report["error"])
+    report["warnings"] = "\n".join(
+        str(warning.message) for warning in caught if warning.category is UserWarning and not report["error"]
+    )
     report["changed"] = [key for key, value in describe(network).items() if key not in before or before[key] != value]
     if not report["error"]:
         report["results"] = train(network, torch.arange(40.0).sin().view(4, 10), torch.eye(4))

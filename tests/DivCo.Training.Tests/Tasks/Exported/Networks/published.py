@@ -2,27 +2,36 @@
 
     PYTHONPATH=REPOSITORY/src/python python3 published.py FOLDER
 
-They have ten latents, four classes and grey images of 32 x 32. The .images files hold what each generator makes of `examples` in eval().
+They have ten latents, four classes and grey images of 32 x 32.
+The .images files hold what each generator makes of `examples` in eval().
 """
+
 import os
 import sys
 import zipfile
 
 import torch
+from divco.networks import save_network
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-from divco.networks import save_network
-
 
 class UNet(nn.Module):
     """pix2pix (Isola et al., CVPR 2017): one input, skip connections, and dropout instead of a latent."""
+
     def __init__(self):
         super().__init__()
         self.down1 = nn.Conv2d(1, 4, 4, 2, 1)
         self.down2 = nn.Sequential(nn.LeakyReLU(0.2, True), nn.Conv2d(4, 8, 4, 2, 1), nn.BatchNorm2d(8))
-        self.inner = nn.Sequential(nn.LeakyReLU(0.2, True), nn.Conv2d(8, 8, 4, 2, 1), nn.ReLU(True), nn.ConvTranspose2d(8, 8, 4, 2, 1), nn.BatchNorm2d(8), nn.Dropout(0.5))
+        self.inner = nn.Sequential(
+            nn.LeakyReLU(0.2, True),
+            nn.Conv2d(8, 8, 4, 2, 1),
+            nn.ReLU(True),
+            nn.ConvTranspose2d(8, 8, 4, 2, 1),
+            nn.BatchNorm2d(8),
+            nn.Dropout(0.5),
+        )
         self.up2 = nn.Sequential(nn.ReLU(True), nn.ConvTranspose2d(16, 4, 4, 2, 1), nn.BatchNorm2d(4), nn.Dropout(0.5))
         self.up1 = nn.Sequential(nn.ReLU(True), nn.ConvTranspose2d(8, 1, 4, 2, 1), nn.Tanh())
 
@@ -34,9 +43,17 @@ class UNet(nn.Module):
 
 class Patches(nn.Module):
     """The discriminator for UNet judges patches of the input and an image, which come as one tensor."""
+
     def __init__(self):
         super().__init__()
-        self.model = nn.Sequential(nn.Conv2d(2, 4, 4, 2, 1), nn.LeakyReLU(0.2, True), nn.Conv2d(4, 8, 4, 2, 1, bias=False), nn.BatchNorm2d(8), nn.LeakyReLU(0.2, True), nn.Conv2d(8, 1, 4, 1, 1))
+        self.model = nn.Sequential(
+            nn.Conv2d(2, 4, 4, 2, 1),
+            nn.LeakyReLU(0.2, True),
+            nn.Conv2d(4, 8, 4, 2, 1, bias=False),
+            nn.BatchNorm2d(8),
+            nn.LeakyReLU(0.2, True),
+            nn.Conv2d(8, 1, 4, 1, 1),
+        )
 
     def forward(self, both):
         return self.model(both)
@@ -44,6 +61,7 @@ class Patches(nn.Module):
 
 class ConditionalNorm(nn.Module):
     """Batch norm whose scale and shift come from the class."""
+
     def __init__(self, channels):
         super().__init__()
         self.norm, self.embed = nn.BatchNorm2d(channels, affine=False), nn.Embedding(4, 2 * channels)
@@ -57,7 +75,11 @@ class UpBlock(nn.Module):
     def __init__(self, inputs, outputs):
         super().__init__()
         self.norm1, self.norm2 = ConditionalNorm(inputs), ConditionalNorm(outputs)
-        self.conv1, self.conv2, self.skip = nn.Conv2d(inputs, outputs, 3, 1, 1), nn.Conv2d(outputs, outputs, 3, 1, 1), nn.Conv2d(inputs, outputs, 1)
+        self.conv1, self.conv2, self.skip = (
+            nn.Conv2d(inputs, outputs, 3, 1, 1),
+            nn.Conv2d(outputs, outputs, 3, 1, 1),
+            nn.Conv2d(inputs, outputs, 1),
+        )
 
     def forward(self, x, numbers):
         y = self.conv1(F.interpolate(F.relu(self.norm1(x, numbers)), scale_factor=2))
@@ -66,6 +88,7 @@ class UpBlock(nn.Module):
 
 class ResNetGenerator(nn.Module):
     """SNGAN with projection (Miyato and Koyama, ICLR 2018): residual blocks with conditional batch norm."""
+
     def __init__(self):
         super().__init__()
         self.first, self.block1, self.block2 = nn.Linear(10, 8 * 64), UpBlock(8, 8), UpBlock(8, 4)
@@ -78,6 +101,7 @@ class ResNetGenerator(nn.Module):
 
 class ProjectionDiscriminator(nn.Module):
     """The discriminator for ResNetGenerator: every layer has spectral norm, the embedding too."""
+
     def __init__(self):
         super().__init__()
         self.conv1, self.conv2 = spectral_norm(nn.Conv2d(1, 8, 3, 1, 1)), spectral_norm(nn.Conv2d(8, 16, 3, 1, 1))
@@ -92,12 +116,22 @@ class ProjectionDiscriminator(nn.Module):
 
 class ShuffleGenerator(nn.Module):
     """Classes multiply the latents, as in ACGAN (Odena et al., ICML 2017), and pixel shuffle enlarges the images."""
+
     def __init__(self):
         super().__init__()
         self.embed, self.first = nn.Embedding(4, 10), nn.Sequential(nn.Linear(10, 8 * 64), nn.BatchNorm1d(8 * 64))
         self.net = nn.Sequential(
-            nn.BatchNorm2d(8), nn.Conv2d(8, 16, 3, 1, 1), nn.PixelShuffle(2), nn.PReLU(4), nn.BatchNorm2d(4, 0.8),
-            nn.Conv2d(4, 8, 3, 1, 1), nn.PixelShuffle(2), nn.PReLU(), nn.Conv2d(2, 1, 3, 1, 1), nn.Tanh())
+            nn.BatchNorm2d(8),
+            nn.Conv2d(8, 16, 3, 1, 1),
+            nn.PixelShuffle(2),
+            nn.PReLU(4),
+            nn.BatchNorm2d(4, 0.8),
+            nn.Conv2d(4, 8, 3, 1, 1),
+            nn.PixelShuffle(2),
+            nn.PReLU(),
+            nn.Conv2d(2, 1, 3, 1, 1),
+            nn.Tanh(),
+        )
 
     def forward(self, latents, numbers):
         return self.net(self.first(latents * self.embed(numbers)).view(-1, 8, 8, 8))
@@ -105,10 +139,21 @@ class ShuffleGenerator(nn.Module):
 
 class DenseDiscriminator(nn.Module):
     """The discriminator of the first conditional GANs (Mirza and Osindero, 2014), with dropout."""
+
     def __init__(self):
         super().__init__()
         self.embed = nn.Embedding(4, 4)
-        self.model = nn.Sequential(nn.Linear(1028, 8), nn.LeakyReLU(0.2, True), nn.Linear(8, 16), nn.Dropout(0.4), nn.LeakyReLU(0.2, True), nn.Linear(16, 16), nn.Dropout(0.4), nn.LeakyReLU(0.2, True), nn.Linear(16, 1))
+        self.model = nn.Sequential(
+            nn.Linear(1028, 8),
+            nn.LeakyReLU(0.2, True),
+            nn.Linear(8, 16),
+            nn.Dropout(0.4),
+            nn.LeakyReLU(0.2, True),
+            nn.Linear(16, 16),
+            nn.Dropout(0.4),
+            nn.LeakyReLU(0.2, True),
+            nn.Linear(16, 1),
+        )
 
     def forward(self, images, numbers):
         return self.model(torch.cat((images.view(images.size(0), -1), self.embed(numbers)), -1))
@@ -116,6 +161,7 @@ class DenseDiscriminator(nn.Module):
 
 class Excitation(nn.Module):
     """Attention over channels from their means and largest values, as in CBAM (Woo et al., ECCV 2018)."""
+
     def __init__(self, channels):
         super().__init__()
         self.mean, self.largest = nn.AdaptiveAvgPool2d(1), nn.AdaptiveMaxPool2d(1)
@@ -126,12 +172,25 @@ class Excitation(nn.Module):
 
 
 class PooledGenerator(nn.Module):
-    """Makes one-hot labels itself, by scatter_, and lets small maps choose among the channels of large ones, as in FastGAN (Liu et al., ICLR 2021)."""
+    """Makes one-hot labels itself, by scatter_, and lets small maps choose among the channels of large ones, as in
+    FastGAN (Liu et al., ICLR 2021).
+    """
+
     def __init__(self):
         super().__init__()
         self.first, self.attention = nn.Linear(14, 8 * 64), Excitation(8)
-        self.large = nn.Sequential(nn.Upsample(scale_factor=2), nn.Conv2d(8, 8, 3, 1, 1), nn.BatchNorm2d(8), nn.GLU(1), nn.Upsample(scale_factor=2), nn.Conv2d(4, 4, 3, 1, 1))
-        self.choice, self.last = nn.Sequential(nn.AdaptiveAvgPool2d(4), nn.Conv2d(8, 4, 4), nn.SiLU(), nn.Conv2d(4, 4, 1), nn.Sigmoid()), nn.Conv2d(4, 1, 3, 1, 1)
+        self.large = nn.Sequential(
+            nn.Upsample(scale_factor=2),
+            nn.Conv2d(8, 8, 3, 1, 1),
+            nn.BatchNorm2d(8),
+            nn.GLU(1),
+            nn.Upsample(scale_factor=2),
+            nn.Conv2d(4, 4, 3, 1, 1),
+        )
+        self.choice, self.last = (
+            nn.Sequential(nn.AdaptiveAvgPool2d(4), nn.Conv2d(8, 4, 4), nn.SiLU(), nn.Conv2d(4, 4, 1), nn.Sigmoid()),
+            nn.Conv2d(4, 1, 3, 1, 1),
+        )
 
     def forward(self, latents, numbers):
         labels = torch.zeros(numbers.shape[0], 4, device=numbers.device).scatter_(1, numbers.unsqueeze(1), 1)
@@ -141,10 +200,20 @@ class PooledGenerator(nn.Module):
 
 class PooledDiscriminator(nn.Module):
     """Drops whole maps, and takes images of any size."""
+
     def __init__(self):
         super().__init__()
         self.embed = nn.Embedding(4, 1024)
-        self.trunk = nn.Sequential(nn.Conv2d(2, 8, 3, 2, 1), nn.LeakyReLU(0.2), nn.Dropout2d(0.25), nn.Conv2d(8, 16, 3, 2, 1), nn.LeakyReLU(0.2), nn.Dropout2d(0.25), nn.AdaptiveMaxPool2d(3), nn.Flatten())
+        self.trunk = nn.Sequential(
+            nn.Conv2d(2, 8, 3, 2, 1),
+            nn.LeakyReLU(0.2),
+            nn.Dropout2d(0.25),
+            nn.Conv2d(8, 16, 3, 2, 1),
+            nn.LeakyReLU(0.2),
+            nn.Dropout2d(0.25),
+            nn.AdaptiveMaxPool2d(3),
+            nn.Flatten(),
+        )
         self.last = nn.Linear(144, 1)
 
     def forward(self, images, numbers):
@@ -153,10 +222,21 @@ class PooledDiscriminator(nn.Module):
 
 class MapsGenerator(nn.Module):
     """DCGAN with labels: latents and labels are maps of one pixel, each with a transposed convolution of its own."""
+
     def __init__(self):
         super().__init__()
         self.latent, self.label = nn.ConvTranspose2d(10, 8, 4), nn.ConvTranspose2d(4, 8, 4)
-        self.net = nn.Sequential(nn.BatchNorm2d(16), nn.ReLU(True), nn.ConvTranspose2d(16, 8, 4, 2, 1), nn.BatchNorm2d(8), nn.ReLU(True), nn.ConvTranspose2d(8, 4, 4, 2, 1), nn.ReLU(True), nn.ConvTranspose2d(4, 1, 4, 2, 1), nn.Tanh())
+        self.net = nn.Sequential(
+            nn.BatchNorm2d(16),
+            nn.ReLU(True),
+            nn.ConvTranspose2d(16, 8, 4, 2, 1),
+            nn.BatchNorm2d(8),
+            nn.ReLU(True),
+            nn.ConvTranspose2d(8, 4, 4, 2, 1),
+            nn.ReLU(True),
+            nn.ConvTranspose2d(4, 1, 4, 2, 1),
+            nn.Tanh(),
+        )
 
     def forward(self, latents, labels):
         return self.net(torch.cat([self.latent(latents), self.label(labels)], 1))
@@ -164,10 +244,18 @@ class MapsGenerator(nn.Module):
 
 class MapsDiscriminator(nn.Module):
     """The discriminator for MapsGenerator: labels are maps as large as the image, and the last layer is a sigmoid."""
+
     def __init__(self):
         super().__init__()
         self.image, self.label = nn.Conv2d(1, 4, 4, 2, 1), nn.Conv2d(4, 4, 4, 2, 1)
-        self.net = nn.Sequential(nn.LeakyReLU(0.2), nn.Conv2d(8, 8, 4, 2, 1), nn.BatchNorm2d(8), nn.LeakyReLU(0.2), nn.Conv2d(8, 16, 4, 2, 1), nn.LeakyReLU(0.2))
+        self.net = nn.Sequential(
+            nn.LeakyReLU(0.2),
+            nn.Conv2d(8, 8, 4, 2, 1),
+            nn.BatchNorm2d(8),
+            nn.LeakyReLU(0.2),
+            nn.Conv2d(8, 16, 4, 2, 1),
+            nn.LeakyReLU(0.2),
+        )
         self.last = nn.Conv2d(16, 1, 4)
 
     def forward(self, images, labels):
@@ -183,13 +271,17 @@ def examples():
         ("resnet", ResNetGenerator, (latents, numbers), ProjectionDiscriminator, (images, numbers), "last"),
         ("shuffle", ShuffleGenerator, (latents, numbers), DenseDiscriminator, (images, numbers), "model.8"),
         ("pooled", PooledGenerator, (latents, numbers), PooledDiscriminator, (images, numbers), "last"),
-        ("maps", MapsGenerator, (latents[:, :, None, None], pixels), MapsDiscriminator, (images, maps), "last"))
+        ("maps", MapsGenerator, (latents[:, :, None, None], pixels), MapsDiscriminator, (images, maps), "last"),
+    )
 
 
 def save(network, inputs, file, features=None):
     """Saves a network, compressed and without its example inputs, since the file lies in a repository."""
     save_network(network, inputs, f"{file}.whole", features=features)
-    with zipfile.ZipFile(f"{file}.whole") as whole, zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as small:
+    with (
+        zipfile.ZipFile(f"{file}.whole") as whole,
+        zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as small,
+    ):
         for entry in whole.infolist():
             if "/sample_inputs/" not in entry.filename:
                 small.writestr(zipfile.ZipInfo(entry.filename), whole.read(entry), zipfile.ZIP_DEFLATED, 9)

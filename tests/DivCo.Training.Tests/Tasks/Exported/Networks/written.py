@@ -1,13 +1,15 @@
-"""Exports the networks of AsWrittenTests: python3 written.py. They take no labels, and have ten latents and grey images of 32 x 32."""
+"""Exports the networks of AsWrittenTests: python3 written.py.
+
+They take no labels, and have ten latents and grey images of 32 x 32.
+"""
 
 import io
 import re
 import zipfile
 
 import torch
-from torch import nn
-
 from divco.networks import save_network
+from torch import nn
 
 
 class Generator(nn.Module):
@@ -42,7 +44,10 @@ class Idle(Generator):
 
 
 class Discriminator(nn.Module):
-    """Takes flat images, and has a second head that no adversarial loss trains. `end` computes the output from four logits."""
+    """Takes flat images, and has a second head that no adversarial loss trains.
+
+    `end` computes the output from four logits.
+    """
 
     def __init__(self, end):
         super().__init__()
