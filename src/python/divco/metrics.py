@@ -1,4 +1,4 @@
-"""Metrics of single images, and `save_metric`, which exports any. docs/metrics.md describes them."""
+"""Metrics of single images, and `save_metric`, which exports any. docs/own-metrics.md describes them."""
 
 import inspect
 import os

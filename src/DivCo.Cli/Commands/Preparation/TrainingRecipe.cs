@@ -2,7 +2,7 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The networks and losses that <c>divco init</c> writes. docs/defaults.md has the sweeps that they come from.</summary>
+/// <summary>The networks and losses that <c>divco init</c> writes. docs/defaults-compared.md has the sweeps that they come from.</summary>
 /// <param name="Architecture">Null if the task has no choice.</param>
 /// <param name="Optimizer">The fields of <c>optimizer</c>.</param>
 /// <param name="Losses">Further lines of the trial, each with its comment.</param>
@@ -45,24 +45,16 @@ internal sealed record TrainingRecipe(
 
         const string Average = "average: 0.999";
         var rates = Vary("optimizer.lr", 0.0002, 0.004);
+        (string, string)[] contrast =
+        [
+            ("objective: divco", "for a plain GAN, write none and remove the next line"),
+            ("negatives: 4", "images from distant latents, which an image must differ from"),
+        ];
+        var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
-            Tasks.Paired => new(
-                "modulated_unet",
-                Average,
-                [("objective: mode_seeking", "for DivCo's contrastive term, write divco"), oneImage, augment],
-                [rates, Vary("lambda_ms", 0.003, 0.1), Vary("lambda_l1", 1, 30)]
-            ),
-            Tasks.Unpaired => new(
-                Architecture: null,
-                $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}",
-                [
-                    ("objective: divco", "for a plain GAN, write none and remove the next line"),
-                    ("negatives: 4", "images from distant latents, which an image must differ from"),
-                    augment,
-                ],
-                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), Vary("radius", 0.001, 0.1)]
-            ),
+            Tasks.Paired => new("modulated_unet", Average, [.. contrast, oneImage, augment], [rates, Vary("lambda_contra", 0.03, 1), Vary("tau", 0.01, 0.1), radii]),
+            Tasks.Unpaired => new(Architecture: null, $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}", [.. contrast, augment], [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]),
             _ => new(
                 "projection",
                 Average,

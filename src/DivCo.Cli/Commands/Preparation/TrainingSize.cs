@@ -38,22 +38,24 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
         // The sides and widths in the order of their cost, the batch at 32 pixels, and a CPU core's seconds for one condition at width 16.
         ((int Side, int Width)[] Levels, int Batch, double Seconds) usual = task switch
         {
-            Tasks.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 8, 0.021),
+            Tasks.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.008),
             Tasks.Unpaired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.32),
-            _ => ([(32, 8), (32, 16), (32, 32), (64, 32), (64, 64), (64, 128)], 32, 0.0033),
+            _ => ([(32, 8), (32, 16), (64, 16), (64, 32), (128, 32), (128, 64), (128, 128)], 32, 0.0016),
         };
         var sizes = Array.ConvertAll(usual.Levels, level => Create(level.Side, level.Width));
 
         // The papers train 256 pixels at width 64 for about 100,000 steps. Smaller networks need fewer in proportion.
-        return sizes.LastOrDefault(size => size.Steps >= 6 * size.Image.Shorter * size.Width, sizes[0]);
+        return sizes.LastOrDefault(size => size.Steps >= 5 * size.Image.Shorter * size.Width, sizes[0]);
 
         TrainingSize Create(int side, int width)
         {
             side = Math.Clamp(shortest / 4 * 4, LeastSide, side);
             var image = new ImageSize(Stretch(side, 1 / aspect), Stretch(side, aspect));
 
-            // Pairs and domains take two images for each condition, and their batch shrinks as the images grow.
-            var most = task == Tasks.ClassConditional ? images : Math.Min(images / 2, usual.Batch * LeastSide / side);
+            // The batch shrinks as the images grow. Classes need enough for batch norm. Pairs and domains may take two images for each condition.
+            var shrunk = usual.Batch * LeastSide / side;
+            var least = onGpu ? usual.Batch : 16;
+            var most = task == Tasks.ClassConditional ? Math.Min(images, Math.Max(least, shrunk)) : Math.Min(images / 2, shrunk);
             var batch = 1 << int.Log2(Math.Clamp(most, 1, usual.Batch));
 
             // The time grows more slowly than the square of the width, because wider layers use a device better. The GPU's speed is a guess.
