@@ -52,6 +52,26 @@ public sealed partial class ReadmeTests
 
     [Theory]
     [MemberData(nameof(Pages))]
+    public void Every_link_to_a_section_has_its_heading(string page)
+    {
+        var missing =
+            from link in Link().Matches(TextOf(page))
+            let parts = link.Groups["target"].Value.Split('#')
+            where parts.Length == 2 && !parts[0].Contains(':')
+            let target = parts[0] == "" ? page : Path.Combine(Path.GetDirectoryName(page)!, parts[0])
+            where !TextOf(target).Split('\n').Any(line => line.StartsWith('#') && AnchorOf(line) == parts[1])
+            select link.Value;
+        Assert.Empty(missing);
+
+        static string AnchorOf(string heading) =>
+            string.Concat(heading.Where(letter => char.IsLetterOrDigit(letter) || letter is ' ' or '-' or '_'))
+                .Trim()
+                .Replace(' ', '-')
+                .ToLowerInvariant();
+    }
+
+    [Theory]
+    [MemberData(nameof(Pages))]
     public void Every_type_it_names_is_in_the_sources(string page) =>
         Assert.DoesNotContain(Spans(TextOf(page)), span =>
             TypeName().IsMatch(span) && !Identifiers.Value.Contains(span)

@@ -72,8 +72,9 @@ public sealed class FirstDayTests : IDisposable
         var text = Write("my-photos", "my photos: 1", new(kind, Subfolders: true, images, heldBack));
         var searched = text.Replace("# parameters:", "parameters:").Replace("#   ", "  ").Replace("# limits", "limits");
         var search = SweepFile.Parse("f", searched).Spec;
-HashSet<string> expected = search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizer.lr"];
-Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
+        HashSet<string> expected =
+            search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizer.lr"];
+        Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         foreach (var written in (string[])[text, searched])
         {
             var file = SweepFile.Parse("f", written);
@@ -101,7 +102,8 @@ Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         Assert.Equal(expected, TrainingRecipe.HasFewImages(size, images));
     }
 
-    [Fact] public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
+    [Fact]
+    public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
     {
         var photos = Photos.Write(Path.Combine(_folder, "My Photos"));
         var file = Path.Combine(_folder, "sweep.yaml");

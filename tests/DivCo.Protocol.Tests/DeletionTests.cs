@@ -39,7 +39,8 @@ public sealed class DeletionTests : IDisposable
     [Fact]
     public void Results_do_not_pass_as_working_files()
     {
-        var weights = Create("results/step-000100-e2/weights.safetensors"); Deletion.Delete(new WorkingFile(weights));
+        var weights = Create("results/step-000100-e2/weights.safetensors");
+        Deletion.Delete(new WorkingFile(weights));
         Deletion.Delete(new WorkingFolder(Path.GetDirectoryName(weights)!));
         Deletion.Delete(new WorkingFolder(_root.File("results")));
         Assert.True(File.Exists(weights));

@@ -199,9 +199,15 @@ public sealed partial class SlurmTests : IAsyncLifetime
     public async Task Tasks_of_one_node_divide_its_cores_and_a_run_without_srun_uses_one_node()
     {
         WriteSweep(steps: 4);
-        var output = await _slurm.AsUser(
-            "srun --nodes=2 --ntasks-per-node=2 --gpus-per-task=1 taskset --cpu-list 0 divco run sweep.yaml"
-        );
+        const string Command =
+            "srun --nodes=2 --ntasks-per-node=2 --gpus-per-task=1 taskset --cpu-list 0 divco run sweep.yaml";
+
+        // These GPUs have no driver. A job that has paid for GPUs trains on CPUs only on request.
+        using var refused = _slurm.StartAsUser(Command);
+        Assert.Equal(2, await refused.WaitForExit());
+        Assert.Mentions(refused.Errors.Text, "NVIDIA", "--devices cpu");
+
+        var output = await _slurm.AsUser($"{Command} --devices cpu");
         Assert.Mentions(output, "north with cpu:1", "north with cpu:0", "south with cpu:1", "south with cpu:0");
 
         await _slurm.AsUser("sbatch --nodes=2 --wait --output=job.out --wrap='divco run sweep.yaml --results alone'");
@@ -265,7 +271,8 @@ public sealed partial class SlurmTests : IAsyncLifetime
             File.ReadAllText(
                 Directory
                     .GetFiles(_slurm.PathOf("results/.divco/run"), $"job1-{rank}-*.json")
-                    .MaxBy(File.GetLastWriteTimeUtc)!
+                    .MaxBy(File.GetLastWriteTimeUtc)
+                    ?? throw new FileNotFoundException($"server {rank} has no ready file")
             )
         );
 

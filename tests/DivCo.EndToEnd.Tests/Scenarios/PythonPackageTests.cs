@@ -4,6 +4,22 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class PythonPackageTests
 {
     [Fact]
+    public async Task The_quick_start_of_the_README_runs_as_it_is_printed()
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_guides.py", "Readme");
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task The_guides_for_the_first_hour_run_as_they_are_printed()
+    {
+        Python.Require("onnxscript", "onnxruntime");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_guides.py", "FirstHour");
+    }
+
+    [Fact]
     public async Task A_first_call_trains_own_networks()
     {
         await using var scenario = new Scenario();

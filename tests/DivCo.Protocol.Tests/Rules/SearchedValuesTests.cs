@@ -83,7 +83,9 @@ public sealed class SearchedValuesTests
             .Select(path => $$""" "{{path}}": {"values": [0.1, 0.2]}""")
             .Concat(_parameters[..2])
             .Append(_parameters[3]);
-        var violation = Assert.Single(SweepSpecRules.Check(Sweep(string.Join(',', parameters), "")), one => $"{one}".Contains("lambda_z"));
+        var violation = Assert.Single(SweepSpecRules.Check(Sweep(string.Join(',', parameters), "")), one =>
+            $"{one}".Contains("lambda_z")
+        );
         Assert.Equal("parameters.model.architecture", violation.Field);
     }
 

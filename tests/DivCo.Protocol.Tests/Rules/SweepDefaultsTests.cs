@@ -33,7 +33,6 @@ public sealed class SweepDefaultsTests
                 "lambda_l1",
                 "lambda_ms",
                 "lambda_z",
-                
                 "model.discriminator",
                 "model.encoder",
                 "model.generator",

@@ -53,8 +53,18 @@ internal sealed record TrainingRecipe(
         var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
-            Tasks.Paired => new("modulated_unet", Average, [.. contrast, oneImage, augment], [rates, Vary("lambda_contra", 0.03, 1), Vary("tau", 0.01, 0.1), radii]),
-            Tasks.Unpaired => new(Architecture: null, $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}", [.. contrast, augment], [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]),
+            Tasks.Paired => new(
+                "modulated_unet",
+                Average,
+                [.. contrast, oneImage, augment],
+                [rates, Vary("lambda_contra", 0.03, 1), Vary("tau", 0.01, 0.1), radii]
+            ),
+            Tasks.Unpaired => new(
+                Architecture: null,
+                $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}",
+                [.. contrast, augment],
+                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
+            ),
             _ => new(
                 "projection",
                 Average,

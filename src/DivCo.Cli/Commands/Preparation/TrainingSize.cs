@@ -55,7 +55,10 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
             // The batch shrinks as the images grow. Classes need enough for batch norm. Pairs and domains may take two images for each condition.
             var shrunk = usual.Batch * LeastSide / side;
             var least = onGpu ? usual.Batch : 16;
-            var most = task == Tasks.ClassConditional ? Math.Min(images, Math.Max(least, shrunk)) : Math.Min(images / 2, shrunk);
+            var most =
+                task == Tasks.ClassConditional
+                    ? Math.Min(images, Math.Max(least, shrunk))
+                    : Math.Min(images / 2, shrunk);
             var batch = 1 << int.Log2(Math.Clamp(most, 1, usual.Batch));
 
             // The time grows more slowly than the square of the width, because wider layers use a device better. The GPU's speed is a guess.

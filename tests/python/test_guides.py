@@ -1,0 +1,100 @@
+"""Runs the commands and the Python of the README and of the guides for the first hour, as they are printed."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import numpy
+import PIL.Image
+from divco._program import find_program
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
+PATIENCE_SECONDS = 900
+
+# The only changes: `divco run` trains four steps, and a random id ends as in the guides.
+SHELL = """
+set -eu
+python() { "$PYTHON" "$@"; }
+divco() {
+    if [ "$1" = run ]; then
+        [[ $* == *--id* ]] || set -- "$@" --id "${2%.yaml}-x1y2z3"
+        set -- "$@" --set steps=4
+    fi
+    "$PROGRAM" "$@"
+}
+"""
+
+MY_NETWORKS = """
+from functools import partial
+from divco import models
+
+Generator = partial(models.ResidualGenerator, 10, channels=1, width=2)
+Discriminator = partial(models.ProjectionDiscriminator, 10, channels=1, width=2)
+"""
+
+
+class Guide(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = pathlib.Path(folder.name)
+        random = numpy.random.default_rng(0)
+        for name in ("cats", "dogs"):
+            (self.folder / "photos" / name).mkdir(parents=True)
+            for number in range(50):
+                image = PIL.Image.fromarray(random.integers(256, size=(32, 32, 3), dtype=numpy.uint8))
+                image.save(self.folder / "photos" / name / f"{number}.jpg")
+
+    def follow(self, page, until=None):
+        """Runs a page's code up to a heading. A block of Python continues the earlier ones."""
+        text = (REPOSITORY / page).read_text()
+        if until:
+            text = text[: text.index(f"\n## {until}")]
+        python = ""
+        for language, code in re.findall(r"^```(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL):
+            if language == "yaml":
+                name = re.search(r"metadata: {name: ([\w-]+)", code)[1]
+                (self.folder / f"{name}.yaml").write_text(code)
+            elif language == "python":
+                python += code
+                (self.folder / "example.py").write_text(python)
+                self.execute(sys.executable, "example.py")
+            else:
+                self.execute("bash", "-c", SHELL + code)
+
+    def execute(self, *command):
+        variables = os.environ | {"PROGRAM": str(find_program()), "PYTHON": sys.executable}
+        end = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, timeout=PATIENCE_SECONDS)
+        self.assertEqual(end.returncode, 0, f"{command[-1]}\n{end.stdout.decode()}{end.stderr.decode()}")
+
+    def assert_written(self, *patterns):
+        self.assertEqual([pattern for pattern in patterns if not any(self.folder.glob(pattern))], [])
+
+
+class Readme(Guide):
+    def test_quick_start(self):
+        self.follow("README.md", until="Install")
+        self.assert_written("results/photos-*/trials/0/samples/*.png", "best.png")
+
+
+class FirstHour(Guide):
+    def test_first_steps(self):
+        self.follow("docs/first-steps.md")
+        self.assert_written("results/first/trials/0/samples/*.png", "new-cats/*.png", "results/rates/trials/1")
+
+    def test_own_networks(self):
+        (self.folder / "my_networks.py").write_text(MY_NETWORKS)
+        self.follow("docs/networks.md", until="Inputs and outputs")
+        self.assert_written("bags/*.png", "trained/generator.onnx")
+
+    def test_own_step(self):
+        self.follow("docs/steps.md", until="One rule")
+        self.assert_written("translation.png")
+
+
+if __name__ == "__main__":
+    unittest.main()
