@@ -57,8 +57,16 @@ public sealed class FieldLimitTests
             Train
         ),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
-        ["width"] = ("trial.model.width trial.model.image_size trial.model.latent_dim", "", CountWeights),
-        ["load size"] = ("trial.dataset.load_size", "dataset.name=image-folder dataset.path=images", ReadImages),
+        ["width"] = (
+            "trial.model.width trial.model.image_size trial.model.latent_dim",
+            "dataset.name=image-folder dataset.path=images",
+            CountWeights
+        ),
+        ["load size"] = (
+            "trial.dataset.load_size trial.dataset.held_out",
+            "dataset.name=image-folder dataset.path=images",
+            ReadImages
+        ),
         ["evaluation"] = (
             "trial.steps trial.checkpoint.every trial.evaluation.every trial.evaluation.samples trial.evaluation.images_per_step",
             "",

@@ -115,9 +115,9 @@ public sealed class ModesTests
     }
 
     [Theory]
-    [InlineData(31, 1, "model.image_size is 31")]
-    [InlineData(257, 1, "model.image_size is 257")]
-    [InlineData(32, 2, "model.channels is 2")]
+    [InlineData(31, 1, "model.image_size: 31")]
+    [InlineData(257, 1, "model.image_size: 257")]
+    [InlineData(32, 2, "model.channels: 2")]
     public void Other_sizes_and_channels_are_refused(int size, int channels, string found)
     {
         Assert.Contains(

@@ -26,13 +26,23 @@ public sealed class UpdatesPerStepTests
             },
             TestTrials.Modes
         );
+        Check(
+            2,
+            new()
+            {
+                Task = "paired",
+                Model = new() { Architecture = "modulated_unet" },
+            },
+            PairedTrials.Config().With(NetworkArchitecture.ModulatedUNet),
+            PairedTrials.Waves
+        );
         Check(1, new() { Task = "paired", Model = new() }, PairedTrials.Config(), PairedTrials.Waves);
         Check(
             2,
             new()
             {
                 Task = "paired",
-                Model = new() { Generator = "translator.pt2" },
+                Model = new() { Generator = "translator.pt2", Discriminator = "patches.pt2" },
             },
             ExportedTrainingTests.Translating(PairedTrials.Config()),
             PairedTrials.Waves

@@ -66,9 +66,9 @@ public sealed class GradientTests
     [Fact]
     public void Without_a_latent_pix2pix_is_deterministic() =>
         Check(
-            PairedTrials.Config(2, 1).With(NetworkArchitecture.Pix2Pix).With(Terms.NoneWithoutExtraCode) with
+            PairedTrials.Config(2, 1).With(Terms.NoneWithoutExtraCode) with
             {
-                Model = PairedTrials.Config().Model with { LatentDim = 0 },
+                Model = PairedTrials.Config().Model with { Architecture = NetworkArchitecture.Pix2Pix, LatentDim = 0 },
             },
             PairedTrials.Waves
         );
