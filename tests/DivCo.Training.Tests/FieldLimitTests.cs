@@ -307,7 +307,7 @@ public sealed class FieldLimitTests
         using var tree = new ImageTree().Add("a/0.png", 1, 8, 8).Add("a/1.png", 2, 8, 8);
         var images = DatasetCatalog.Open(DatasetRequest.For(spec.Trial, Split.Train, null) with { Path = tree.Root });
         var image = new float[images.ImageLength];
-        ((LabelledImages)images).CopyImage(1, image);
+        ((LabelledImages)images).CopyImage(0, image);
         Assert.Equal(spec.Trial.Dataset.LoadSize.NumberValue, images.Preparation!.LoadSize);
         Assert.All(image, value => Assert.InRange(value, -1, 1));
     }
