@@ -105,10 +105,6 @@ public static class MetricNames
     /// <summary>Ending that turns the name of a metric into the name of its standard error.</summary>
     public const string ErrorSuffix = "_error";
 
-    /// <summary>Metrics from evaluations for which higher values are better.</summary>
-    public static IReadOnlyList<string> EvaluatedHigher { get; } =
-    [Precision, Recall, Density, Coverage, Perceptual, ModeCoverage, ModeHits];
-
     /// <summary>All metrics from evaluations.</summary>
     public static IReadOnlyList<string> Evaluated { get; } =
     [
@@ -120,7 +116,13 @@ public static class MetricNames
         Divergence,
         TargetError,
         NearestError,
-        .. EvaluatedHigher,
+        Precision,
+        Recall,
+        Density,
+        Coverage,
+        Perceptual,
+        ModeCoverage,
+        ModeHits,
     ];
 
     private static readonly Dictionary<string, string> _elsewhere = new()
@@ -154,6 +156,20 @@ public static class MetricNames
         var rounded = Math.Round(value, 2, MidpointRounding.AwayFromZero);
         return (rounded + 0.0).ToString("0.00"); // adding 0 turns -0 into 0
     }
+
+    /// <summary>Returns true if higher values of a built-in metric are better.</summary>
+    public static bool IsMaximized(string metric) =>
+        metric
+            is SamplesPerS
+                or Diversity
+                or SampleVariance
+                or Precision
+                or Recall
+                or Density
+                or Coverage
+                or Perceptual
+                or ModeCoverage
+                or ModeHits;
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);

@@ -103,7 +103,7 @@ internal sealed class StepTelemetry : IDisposable
     {
         foreach (var (name, value) in report.Metrics)
         {
-            if (!StepMetrics.IsAuxiliary(name))
+            if (!ReportedMetrics.IsAuxiliary(name))
             {
                 TrainingTelemetry.Loss.Record(value, _device, new KeyValuePair<string, object?>("divco.loss", name));
             }

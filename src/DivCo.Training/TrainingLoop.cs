@@ -105,7 +105,7 @@ public static class TrainingLoop
                 : null
         );
         using var telemetry = new StepTelemetry(run, state.Task, () => steps.HiddenExchange, Waited);
-        var metrics = new StepMetrics(config.BatchSize, () => state.Losses);
+        var metrics = new ReportedMetrics(config.BatchSize, () => state.Losses);
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
         if (isFirst)

@@ -120,7 +120,7 @@ public sealed class TrainingReplica : IDisposable
             );
         }
 
-        var losses = manifest.Metrics.Where(metric => !StepMetrics.IsAuxiliary(metric.Key)).ToDictionary();
+        var losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary();
         Overwrite(state => checkpoints.LoadInto(state, path, manifest));
         _state.SetProgress((long)manifest.Step * _state.Task.UpdatesPerStep, losses);
         _loadedUpdates = Updates;

@@ -5,7 +5,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Training.Rules;
 

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;

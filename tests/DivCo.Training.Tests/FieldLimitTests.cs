@@ -187,7 +187,7 @@ public sealed class FieldLimitTests
         var batch = (int)Largest("trial.batch_size");
         var steps = (int)Largest("trial.report_every");
         var now = 0L;
-        var metrics = new StepMetrics(batch, () => new Dictionary<string, double>(), () => now);
+        var metrics = new ReportedMetrics(batch, () => new Dictionary<string, double>(), () => now);
         for (var step = 0; step < steps; step++)
         {
             metrics.BeginStep();

@@ -7,6 +7,7 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using Grpc.Core;
@@ -37,6 +38,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         Action<SweepSpec>? checkMachine = null
     )
     {
+        using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var written = source.Resolve();
         if (written.Errors.Count == 0)

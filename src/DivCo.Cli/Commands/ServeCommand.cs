@@ -4,7 +4,7 @@ using System.Diagnostics;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Server;
 using DivCo.Protocol;
 

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Training.Torch;
 

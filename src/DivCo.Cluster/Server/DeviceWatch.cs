@@ -1,4 +1,4 @@
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;

@@ -344,8 +344,7 @@ public static class SweepFields
         {
             _ when metric.HasGoal => metric.Goal,
             var name when OwnMetricRules.NamesIn(spec).Contains(name) || StepFields.IsMeasured(spec, name) => null,
-            MetricNames.Diversity or MetricNames.SampleVariance or MetricNames.SamplesPerS => SweepSpecRules.Maximize,
-            var name when MetricNames.EvaluatedHigher.Contains(name) => SweepSpecRules.Maximize,
+            var name when MetricNames.IsMaximized(name) => SweepSpecRules.Maximize,
             _ => SweepSpecRules.Minimize,
         };
 }

@@ -1,4 +1,4 @@
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;

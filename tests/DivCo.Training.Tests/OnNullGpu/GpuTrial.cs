@@ -133,7 +133,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
                 .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
                 .. from report in folder.Reports
                 from metric in report.Metrics
-                where !StepMetrics.IsAuxiliary(metric.Key)
+                where !ReportedMetrics.IsAuxiliary(metric.Key)
                 select $"step {report.Step}: {metric.Key} {metric.Value:R}",
             ],
             [.. tested]

@@ -114,7 +114,7 @@ public sealed class MemoryShortageTests : NullGpuTest
     private static List<KeyValuePair<string, double>> Losses(CheckpointManifest manifest) =>
         [
             .. manifest
-                .Metrics.Where(metric => !StepMetrics.IsAuxiliary(metric.Key))
+                .Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key))
                 .OrderBy(metric => metric.Key, StringComparer.Ordinal),
         ];
 }

@@ -5,6 +5,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -39,6 +40,7 @@ internal static class InitCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        using var snapshot = new FolderSnapshot();
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(arguments.GetValue(Folder)!));
         if (!DatasetCatalog.Exists(folder))
         {

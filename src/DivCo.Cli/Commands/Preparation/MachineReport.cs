@@ -2,7 +2,7 @@ using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Training.Torch;
 

@@ -8,6 +8,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -23,6 +24,7 @@ internal static class PlanCommand
 
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = await NetworkCheck.RunAsync(source.Resolve(), devices: null, cancel);
         var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));

@@ -3,12 +3,13 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -49,6 +50,7 @@ internal static class ShapesCommand
 
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var draft = (arguments.GetValue(Missing) ?? []).Aggregate(source.Given, (given, field) =>
             given.Change(FieldChanges.Create(field, _notExported))

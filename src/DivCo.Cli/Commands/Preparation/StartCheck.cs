@@ -2,7 +2,7 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training;

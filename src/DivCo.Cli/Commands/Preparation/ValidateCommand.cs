@@ -9,6 +9,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Config;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
@@ -26,6 +27,7 @@ internal static class ValidateCommand
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        using var snapshot = new FolderSnapshot();
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
         var tested = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
         var (estimated, memory) = EstimateMemory(tested);

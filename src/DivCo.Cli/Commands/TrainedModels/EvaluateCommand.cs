@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;

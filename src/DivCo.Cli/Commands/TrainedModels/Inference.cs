@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Commands;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;

@@ -51,14 +51,7 @@ internal sealed class SimulatedCurve
         var value = Value(step);
         var figures = KnownMetrics
             .All.Where(name => !MetricNames.IsEvaluated(name) || _trial.Evaluation is not null)
-            .ToDictionary(
-                name => name,
-                name =>
-                    name is MetricNames.Diversity or MetricNames.SampleVariance
-                    || MetricNames.EvaluatedHigher.Contains(name)
-                        ? Best - value
-                        : value
-            );
+            .ToDictionary(name => name, name => MetricNames.IsMaximized(name) ? Best - value : value);
         foreach (var (name, loss) in Losses(step))
         {
             figures[name] = loss;

@@ -36,7 +36,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             return DataPack.Guess(path);
         }
 
-        var root = new FolderTree(Path.TrimEndingDirectorySeparator(path));
+        var root = FolderTree.Open(Path.TrimEndingDirectorySeparator(path));
         var request = CreateRequest(path);
         var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
         if (domains is null && TableLayout.Guess(root) is { } labels)

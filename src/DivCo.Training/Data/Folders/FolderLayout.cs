@@ -12,22 +12,11 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     /// <summary>Finds a task's images in a folder.</summary>
     /// <param name="root">The folder that <c>dataset.path</c> names.</param>
     /// <exception cref="DatasetException">The folder doesn't fit the task. The message says how to change the folder or the settings.</exception>
-    public static FolderLayout Read(FolderTree root, DatasetRequest request)
-    {
-        if (request.HeldOut > 0)
-        {
-            return HeldOutImages.Read(root, request);
-        }
-
-        var reader = new LayoutReader(root, request);
-        return request switch
-        {
-            { Kind: DatasetKind.ImagePairs } => new([reader.FindPairs()]),
-            { Kind: DatasetKind.ImageDomains } => new(reader.FindDomains()),
-            { Labels: { } labels } => reader.FindLabelled(labels),
-            _ => new(reader.FindClasses()),
-        };
-    }
+    public static FolderLayout Read(FolderTree root, DatasetRequest request) =>
+        FolderSnapshot.GetOrRead(
+            (root, request.Kind, request.Split, request.HeldOut, request.Subfolders, request.Labels),
+            () => Group(root, request)
+        );
 
     /// <summary>Like <see cref="Read"/>, but returns null if the folder doesn't fit.</summary>
     public static FolderLayout? Find(FolderTree root, DatasetRequest request)
@@ -46,6 +35,23 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     public TableLabels? Labels { get; init; }
 
     public IEnumerable<ImageFile> Files => Parts.SelectMany(part => part.Files);
+
+    private static FolderLayout Group(FolderTree root, DatasetRequest request)
+    {
+        if (request.HeldOut > 0)
+        {
+            return HeldOutImages.Read(root, request);
+        }
+
+        var reader = new LayoutReader(root, request);
+        return request switch
+        {
+            { Kind: DatasetKind.ImagePairs } => new([reader.FindPairs()]),
+            { Kind: DatasetKind.ImageDomains } => new(reader.FindDomains()),
+            { Labels: { } labels } => reader.FindLabelled(labels),
+            _ => new(reader.FindClasses()),
+        };
+    }
 }
 
 /// <summary>Images that belong together: those of a class, those of a domain, or all pairs.</summary>

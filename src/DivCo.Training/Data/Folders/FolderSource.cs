@@ -67,7 +67,7 @@ internal sealed class FolderSource : CachedSource
     public override string Fingerprint =>
         _fingerprint ??=
             Hash(Stamps)
-            + (_training == _layout ? "" : Hash(Stamp([.. _training.Files])))
+            + (_training == _layout ? "" : Hash(Stamp(_training)))
             + $"{_layout.Labels?.Sha256}{_training.Labels?.Sha256}";
 
     public override string Title =>
@@ -91,7 +91,7 @@ internal sealed class FolderSource : CachedSource
                 )
                 .Sum(own => Description.BytesOf(SizeOfPart(own).Divide(_form.ScaleOf(0))));
 
-    private UInt128[] Stamps => _stamps ??= Stamp(_files);
+    private UInt128[] Stamps => _stamps ??= Stamp(_layout);
 
     /// <summary>Adds the test images and the unused files to the report on training images.</summary>
     public FolderReport AddOtherFiles(FolderReport report)
@@ -201,6 +201,9 @@ internal sealed class FolderSource : CachedSource
     }
 
     /// <summary>Returns a hash for each image or pair, which changes if a file is moved or written.</summary>
+    private static UInt128[] Stamp(FolderLayout layout) =>
+        FolderSnapshot.GetOrRead(layout, () => Stamp([.. layout.Files]));
+
     private static UInt128[] Stamp(ImageFile[] files)
     {
         var stamper = new FileStamps();

@@ -28,6 +28,9 @@ internal sealed class FolderTree(string path)
     /// <summary>Images directly in the folder, in ordinal order of their names.</summary>
     public IReadOnlyList<string> Images => field ??= [.. Files.Where(FileKinds.IsImage)];
 
+    /// <summary>Returns the tree of the current <see cref="FolderSnapshot"/>, or a new one.</summary>
+    public static FolderTree Open(string path) => FolderSnapshot.GetOrRead(path, () => new FolderTree(path));
+
     /// <summary>Lists this folder and all folders below it. Follows links, but lists each folder only once, because links can form a cycle.</summary>
     public IEnumerable<FolderTree> WithSubfolders()
     {

@@ -29,7 +29,7 @@ internal static class ImageFolder
         }
 
         return request.Kind != DatasetKind.Tensors
-            ? new FolderSource(new FolderTree(root), request)
+            ? new FolderSource(FolderTree.Open(root), request)
             : throw new DatasetException(
                 $"dataset.path: {root} has no train.pack, which task tensors needs; write one with divco.write_pack, or use another task for images."
             );

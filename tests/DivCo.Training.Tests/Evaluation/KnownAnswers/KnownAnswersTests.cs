@@ -14,14 +14,14 @@ namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
 /// <summary>
 /// Tests of the evaluation metrics with fake generators of known quality. Each metric must rank these generators and real images in
-/// the order that its definition implies. The section "What a metric can't see" in docs/sweeps.md lists the exceptions.
+/// the order that its definition implies. The section "What a metric can't see" in docs/metrics.md lists the exceptions.
 /// </summary>
 public sealed class KnownAnswersTests : IDisposable
 {
     private static readonly string[] _higherIsBetter =
     [
-        StepMetrics.Diversity,
-        StepMetrics.SampleVariance,
+        MetricNames.Diversity,
+        MetricNames.SampleVariance,
         MetricNames.Precision,
         MetricNames.Recall,
         MetricNames.Density,
@@ -45,8 +45,8 @@ public sealed class KnownAnswersTests : IDisposable
             new()
             {
                 [MetricNames.ImageDistance] = "Real Good, Collapsed, Noise",
-                [StepMetrics.Diversity] = "Noise, Real Good, Collapsed",
-                [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed",
+                [MetricNames.Diversity] = "Noise, Real Good, Collapsed",
+                [MetricNames.SampleVariance] = "Noise, Real Good, Collapsed",
                 [MetricNames.Frechet] = "Real Good, Collapsed, Noise",
                 [MetricNames.Kernel] = "Real Good, Collapsed, Noise",
                 // Real images of a mode differ only by faint noise, so slightly darker ones already lie outside their neighbourhoods.
@@ -72,8 +72,8 @@ public sealed class KnownAnswersTests : IDisposable
             new()
             {
                 [MetricNames.ImageDistance] = "Real Good Collapsed, Identity, Noise",
-                [StepMetrics.Diversity] = "Noise, Real Good, Collapsed Identity",
-                [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed Identity",
+                [MetricNames.Diversity] = "Noise, Real Good, Collapsed Identity",
+                [MetricNames.SampleVariance] = "Noise, Real Good, Collapsed Identity",
                 [MetricNames.Frechet] = "Real Good Collapsed, Identity, Noise",
                 [MetricNames.Kernel] = "Real Good Collapsed, Identity, Noise",
                 [MetricNames.Precision] = "Real Good Collapsed, Identity, Noise",
@@ -103,8 +103,8 @@ public sealed class KnownAnswersTests : IDisposable
             new()
             {
                 [MetricNames.ImageDistance] = "Real Good, Identity Collapsed, Noise",
-                [StepMetrics.Diversity] = "Noise, Real Good, Collapsed Identity",
-                [StepMetrics.SampleVariance] = "Noise, Real Good, Collapsed Identity",
+                [MetricNames.Diversity] = "Noise, Real Good, Collapsed Identity",
+                [MetricNames.SampleVariance] = "Noise, Real Good, Collapsed Identity",
                 [MetricNames.Frechet] = "Real Good, Identity Collapsed, Noise",
                 [MetricNames.Kernel] = "Real Good, Identity Collapsed, Noise",
                 [MetricNames.Precision] = "Real Good Collapsed, Identity Noise",
@@ -212,8 +212,8 @@ public sealed class KnownAnswersTests : IDisposable
                 [MetricNames.ImageDistance] = judge.Judge(Imitations.For(imitation, training, test)).Metrics[
                     MetricNames.ImageDistance
                 ],
-                [StepMetrics.Diversity] = Diversity.Compute(samples, conditions.Count, FixedSamples.PerCondition),
-                [StepMetrics.SampleVariance] = Diversity.LeastVariance(
+                [MetricNames.Diversity] = Diversity.Compute(samples, conditions.Count, FixedSamples.PerCondition),
+                [MetricNames.SampleVariance] = Diversity.LeastVariance(
                     samples,
                     conditions.Count,
                     FixedSamples.PerCondition

@@ -57,7 +57,7 @@ public sealed class OwnMetricTests
         folder.Run(config, workers: 1);
         var written = folder.Written[^1];
         Assert.InRange(written.Metrics["psnr"], 1, 30);
-        Assert.True(StepMetrics.IsAuxiliary("psnr"));
+        Assert.True(ReportedMetrics.IsAuxiliary("psnr"));
 
         var snapshot = folder.Checkpoints.Load(written.Path, TrainingFolder.TrialHash);
         config = config with { Metrics = [File("missing")] };

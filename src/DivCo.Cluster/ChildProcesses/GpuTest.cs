@@ -2,7 +2,7 @@ using System.ComponentModel;
 using DivCo.Cluster.Hardware;
 using DivCo.Training.Torch;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>The test of one GPU in a child process. A broken GPU can abort or block the process that opens it.</summary>
 internal static class GpuTest

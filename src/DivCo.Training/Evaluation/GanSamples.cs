@@ -1,12 +1,12 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
-namespace DivCo.Training;
+namespace DivCo.Training.Evaluation;
 
 /// <summary>The picture and the sample metrics of the checkpoints of DivCo's own step.</summary>
 internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : IDisposable
@@ -19,8 +19,8 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut
         var rows = task.PictureConditions.Count;
         var metrics = new Dictionary<string, double>(measured)
         {
-            [StepMetrics.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
-            [StepMetrics.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
+            [MetricNames.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
+            [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
         };
         return (SamplePicture.EncodePng(task, run.Replica.Dataset, images, GetRowNames()), metrics);
     }

@@ -1,4 +1,4 @@
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>A problem with a network of a sweep.</summary>
 /// <param name="Field">The field that names the network's file.</param>

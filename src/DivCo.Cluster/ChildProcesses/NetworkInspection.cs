@@ -4,7 +4,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Torch;
 using Google.Protobuf;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>
 /// Runs the tests of exported files and their comparison with a sweep, and remembers those that pass. They run in a child process, because libtorch

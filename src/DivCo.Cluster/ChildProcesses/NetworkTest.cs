@@ -2,7 +2,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tasks.OwnStep;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>The test of one file that was exported from PyTorch. It uses the CPU, and no settings of a trial.</summary>
 internal sealed record NetworkTest(string Path, NetworkUse Use)

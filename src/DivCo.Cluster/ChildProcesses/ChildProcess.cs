@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using DivCo.Training.Data;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>
 /// Runner for commands of divco in a separate process. libtorch aborts its process if it can't compile a network, and the caller must survive

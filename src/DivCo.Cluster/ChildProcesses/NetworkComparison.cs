@@ -11,7 +11,7 @@ using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>The check whether the exported networks of a sweep fit its trials, and run with their settings. <see cref="NetworkInspection"/> runs it.</summary>
 /// <param name="Sweep">A complete spec.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Cluster.Commands;
+namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>The result of a <see cref="NetworkTest"/>. Each line completes a sentence that starts with the file's name.</summary>
 /// <param name="Error">The reasons why the network can't be used. Null if it can.</param>

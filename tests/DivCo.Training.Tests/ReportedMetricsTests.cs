@@ -2,14 +2,14 @@ using System.Diagnostics;
 
 namespace DivCo.Training.Tests;
 
-public sealed class StepMetricsTests
+public sealed class ReportedMetricsTests
 {
     private double _seconds;
 
     [Fact]
     public void The_pace_counts_the_time_of_steps_alone_and_begins_anew_after_a_report()
     {
-        var metrics = new StepMetrics(batchSize: 32, () => new Dictionary<string, double>(), Now);
+        var metrics = new ReportedMetrics(batchSize: 32, () => new Dictionary<string, double>(), Now);
         Step(metrics, from: 10, to: 12);
         Step(metrics, from: 40, to: 42); // a checkpoint took the 28 s between these steps
         Assert.Equal(16, metrics.Latest["samples_per_s"], 1e-9);
@@ -27,7 +27,7 @@ public sealed class StepMetricsTests
         const double Asking = 0.1,
             Computing = 2;
         var done = 0.0;
-        var metrics = new StepMetrics(
+        var metrics = new ReportedMetrics(
             batchSize: 32,
             () =>
             {
@@ -49,7 +49,7 @@ public sealed class StepMetricsTests
 
     private long Now() => (long)(_seconds * Stopwatch.Frequency);
 
-    private void Step(StepMetrics metrics, double from, double to)
+    private void Step(ReportedMetrics metrics, double from, double to)
     {
         _seconds = from;
         metrics.BeginStep();
