@@ -46,9 +46,10 @@ internal sealed class SweepFollower(
             {
                 using var connection = ClusterConnection.ToServer(live[attempt % live.Count], credentials, cancel);
                 using var call = connection.Sweeps.Watch(
-                    new WatchSweepRequest { Id = sweepId },
+                    new WatchSweepRequest { Id = sweepId, ChangesOnly = true },
                     cancellationToken: cancel
                 );
+                var known = new KnownTrials();
                 while (await NextAsync(call.ResponseStream, cancel) is { } sweep)
                 {
                     _first ??= sweep;
@@ -57,6 +58,7 @@ internal sealed class SweepFollower(
                         throw CreateGone("now has another sweep");
                     }
 
+                    known.Complete(sweep.Status);
                     if (sweep.Status.Revision != _revision || sweep.HasEnded())
                     {
                         _revision = sweep.Status.Revision;

@@ -43,16 +43,15 @@ public sealed class SweepApiTests
                 {
                     trials[trial.Id] = trial;
                 }
+
+                foreach (var (place, index) in sweep.Status.Ranking.Index())
+                {
+                    trials[$"pages/{index}"].Rank = place + 1;
+                }
             }
         }
 
         var whole = await sweeps.GetAsync(new GetSweepRequest { Id = "pages" }, cancellationToken: cancellation);
-
-        // Ignore the ranks. A trial's rank can change because of another trial's result, and the API doesn't report that as a change.
-        foreach (var trial in whole.Status.Trials.Concat(trials.Values))
-        {
-            trial.ClearRank();
-        }
 
         Assert.Equal(
             whole.Status.Trials,

@@ -86,7 +86,7 @@ internal sealed class SweepService(
         var id = RequireValidId(request.Id);
         var seen = request.AfterRevision;
         var isFirst = true;
-        return Follow(context, async () =>
+        return Follow(context, async timer =>
         {
             var sweep = await GetCoordinator(id)
                 .Get(withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
@@ -105,6 +105,8 @@ internal sealed class SweepService(
                 await responseStream.WriteAsync(sweep, context.CancellationToken);
             }
 
+            // Each answer ranks all trials. With a millisecond for each, that takes the same share of a core in any sweep.
+            timer.Period = _watchPeriod + TimeSpan.FromMilliseconds(Math.Min(sweep.Status.Counts.Total, 5000));
             return ended;
         });
     }
@@ -231,7 +233,7 @@ internal sealed class SweepService(
     {
         var id = Parse(trialId);
         var files = new TrialFiles(id, options.GetTrialFolders(id));
-        return Follow(context, async () =>
+        return Follow(context, async _ =>
         {
             // Read the state before the file: once a trial has ended, all its lines are in the file.
             var trial = await FindTrial(id);
@@ -245,10 +247,10 @@ internal sealed class SweepService(
     }
 
     /// <summary>Calls <paramref name="turn"/> repeatedly until it returns true, the caller disconnects or this server shuts down.</summary>
-    private async Task Follow(ServerCallContext context, Func<Task<bool>> turn)
+    private async Task Follow(ServerCallContext context, Func<PeriodicTimer, Task<bool>> turn)
     {
         using var timer = new PeriodicTimer(_watchPeriod, time);
-        while (!await turn())
+        while (!await turn(timer))
         {
             if (lifetime.ApplicationStopping.IsCancellationRequested)
             {

@@ -72,6 +72,10 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         {
             var ranking = TrialRanking.Create(state);
             status.Trials.AddRange(trials.Select(trial => CreateTrial(state, trial, ranking)));
+            if (trials.Count < state.Trials.Count)
+            {
+                status.Ranking.AddRange(ranking.Trials.Select(trial => trial.Index));
+            }
         }
 
         return new Sweep
