@@ -1,11 +1,12 @@
 # syntax=docker/dockerfile:1.7
 # Image with divco, for the manifests in deploy/kubernetes. From the root of the repository:
 #
-#   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t divco-cluster:0.3.1 .
+#   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cpu -t divco-cluster:0.3.1 .
 #   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cuda -t divco-cluster-cuda:0.3.1 .
 #
 # It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 # TORCH_BACKEND says where libtorch comes from: cpu and cuda from NuGet, cuda-pip from PyPI, and cuda-conda from conda-forge.
+# Always pass it: Buildah 1.28, and so Podman, ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
 ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
 ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble

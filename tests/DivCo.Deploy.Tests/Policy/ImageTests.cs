@@ -52,7 +52,7 @@ public sealed class ImageTests
             line.Contains("deploy/release/pack --folder /layers/app --torch ${TORCH_BACKEND}", StringComparison.Ordinal)
         );
         Assert.Contains(
-            $"docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t divco-cluster:{Source.Version} .",
+            $"docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cpu -t divco-cluster:{Source.Version} .",
             Source.Read("deploy/docker/Dockerfile"),
             StringComparison.Ordinal
         );
