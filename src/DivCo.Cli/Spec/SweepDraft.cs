@@ -148,10 +148,10 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             suggested = suggested.Without(TrialKeys("optimizer")).Without(TrialKeys("evaluation"));
         }
 
-        // The suggested networks only work as a pair.
+        // The suggested networks only work as a pair, and the penalty was tuned for them.
         if (IsGiven("model.generator") || IsGiven("model.discriminator"))
         {
-            suggested = suggested.Without(TrialKeys("model.architecture"));
+            suggested = suggested.Without(TrialKeys("model.architecture")).Without(TrialKeys("r1"));
         }
 
         // Label maps and channels were guessed for the suggested task.

@@ -43,6 +43,10 @@ internal sealed record TrainingRecipe(
         );
         var oneImage = ("extra_code: false", "true shows the discriminator two images for each condition");
 
+        // Without augmentation or R1, the discriminator wins after a few thousand steps. The weight scales as in Karras et al. (NeurIPS 2020).
+        var weight = hasFewImages ? 0 : 0.02 * size.Image.Pixels / (32 * size.Batch);
+        var penalty = ($"r1: {weight:0.###}", "without augment, this keeps the discriminator from winning");
+
         const string Average = "average: 0.999";
         var rates = Vary("optimizer.lr", 0.0002, 0.004);
         (string, string)[] contrast =
@@ -68,7 +72,7 @@ internal sealed record TrainingRecipe(
             _ => new(
                 "projection",
                 Average,
-                [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment],
+                [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment, penalty],
                 [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]
             ),
         };

@@ -40,12 +40,12 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
         {
             Tasks.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.008),
             Tasks.Unpaired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.32),
-            _ => ([(32, 8), (32, 16), (64, 16), (64, 32), (128, 32), (128, 64), (128, 128)], 32, 0.0016),
+            _ => ([(32, 8), (32, 16), (64, 16), (64, 32), (128, 32), (128, 64), (128, 128)], 32, 0.0022),
         };
         var sizes = Array.ConvertAll(usual.Levels, level => Create(level.Side, level.Width));
 
-        // The papers train 256 pixels at width 64 for about 100,000 steps. Smaller networks need fewer in proportion.
-        return sizes.LastOrDefault(size => size.Steps >= 5 * size.Image.Shorter * size.Width, sizes[0]);
+        // The papers train 256 pixels at width 64 for about 100,000 steps. We accept two thirds, and fewer in proportion for smaller networks.
+        return sizes.LastOrDefault(size => size.Steps >= 4 * size.Image.Shorter * size.Width, sizes[0]);
 
         TrainingSize Create(int side, int width)
         {
