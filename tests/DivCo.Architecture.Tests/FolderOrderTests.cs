@@ -26,7 +26,7 @@ public sealed class FolderOrderTests
         ["DivCo.Cluster"] =
         [
             "Server",
-            "Commands",
+            "ChildProcesses",
             "Sweeps",
             "Results",
             "Trials",

@@ -1,12 +1,13 @@
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Training;
 
 /// <summary>The picture and the sample metrics of the checkpoints of DivCo's own step.</summary>
 internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : IDisposable
