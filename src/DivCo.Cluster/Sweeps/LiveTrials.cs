@@ -72,7 +72,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     /// Sends instructions to each queued or running trial if they changed, if the trial reported
     /// a change, or if it was silent for too long. Returns the reports of these trials.
     /// </summary>
-    public Task<Dictionary<int, TrialReport>> SendOrders(
+    public async Task<Dictionary<int, TrialReport>> SendOrders(
         IReadOnlyList<TrialRecord> live,
         Func<TrialRecord, Task<TrialReport>> order
     )
@@ -90,7 +90,14 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
             _sentOrders[trial.Index] = OrderOf(trial);
         }
 
-        return Poll(due, order);
+        // Only these answers reach the decisions. If those for clients counted too, a watched trial would escape its time limit.
+        var reports = await Poll(due, order);
+        foreach (var index in reports.Keys)
+        {
+            _answeredAt[index] = time.GetTimestamp();
+        }
+
+        return reports;
     }
 
     /// <summary>Returns true if a live trial hasn't received its current instructions yet, or has reported a change.</summary>
@@ -145,7 +152,6 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
         foreach (var (index, report) in reports)
         {
             _reports[index] = report;
-            _answeredAt[index] = time.GetTimestamp();
         }
 
         if (changed.Count > 0)

@@ -64,22 +64,31 @@ public sealed class LiveTrialsTests : IDisposable
         Assert.True(live.HasChanged(0, (ulong)live.Revision + 1));
     }
 
+    [Fact]
+    public async Task The_coordinator_gets_reports_while_a_client_watches()
+    {
+        var time = new FakeTimeProvider(_now);
+        var live = new LiveTrials(time, NullLogger.Instance);
+        var trials = SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 1), _now)).Trials;
+        var answer = Task.FromResult(TrialReport.None);
+        await live.SendOrders(trials, _ => answer);
+
+        time.Advance(TimeSpan.FromSeconds(1));
+        await live.Refresh(trials, _ => answer);
+        Assert.Single(await live.SendOrders(trials, _ => answer));
+    }
+
     /// <summary>An open web page polls the trial's status all the time. The trial must still receive the changes that a user makes.</summary>
     [Fact]
-    public async Task A_watched_trial_receives_what_a_person_changed()
+    public async Task A_watched_trial_receives_at_once_what_a_person_changed()
     {
         var time = new FakeTimeProvider(_now);
         var live = new LiveTrials(time, NullLogger.Instance);
         var trials = SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 1), _now)).Trials;
         var orders = 0;
         await live.SendOrders(trials, Order);
-        for (var moment = 0; moment < 10; moment++)
-        {
-            time.Advance(TimeSpan.FromMilliseconds(500));
-            await live.Refresh(trials, _ => Task.FromResult(Report()));
-            await live.SendOrders(trials, Order);
-        }
-
+        await live.Refresh(trials, _ => Task.FromResult(Report()));
+        await live.SendOrders(trials, Order);
         Assert.Equal(1, orders);
         live.NotifyAll(trials);
         await live.SendOrders(trials, Order);
