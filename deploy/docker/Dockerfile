@@ -6,7 +6,7 @@
 #
 # It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 # TORCH_BACKEND says where libtorch comes from: cpu and cuda from NuGet, cuda-pip from PyPI, and cuda-conda from conda-forge.
-# Always pass it: Buildah 1.28, and so Podman, ignores the default when it chooses the stages.
+# Always pass it: Buildah 1.28 ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
 ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
 ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble

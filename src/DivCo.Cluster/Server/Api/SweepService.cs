@@ -105,7 +105,7 @@ internal sealed class SweepService(
                 await responseStream.WriteAsync(sweep, context.CancellationToken);
             }
 
-            // Each answer ranks all trials. With a millisecond for each, that takes the same share of a core in any sweep.
+            // Each answer ranks all trials, so a larger sweep gets fewer answers.
             timer.Period = _watchPeriod + TimeSpan.FromMilliseconds(Math.Min(sweep.Status.Counts.Total, 5000));
             return ended;
         });

@@ -62,6 +62,7 @@ internal sealed class SimulatedCurve
             figures[name] = Noise;
         }
 
+        figures[MetricNames.SamplesPerS] = value; // Best - value is negative for bad settings
         figures[MetricNames.CopiedShare] = 0;
         figures[MetricNames.SampleVariance] = Diversity;
         return figures;

@@ -6,7 +6,7 @@ using DivCo.Training.Rules;
 using DivCo.Training.Tasks.Exported;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cluster.Tests.Commands;
+namespace DivCo.Cluster.Tests.ChildProcesses;
 
 public sealed class NetworkComparisonTests
 {
