@@ -94,13 +94,13 @@ public sealed class FirstDayTests : IDisposable
         Assert.Equal(share, TrainingRecipe.ChooseHeldOut(images, areDomains));
 
     [Theory]
-    [InlineData(200, "augment: true", "r1: 0")]
+    [InlineData(200, "augment: true")]
     [InlineData(50_000, "augment: false", "r1: 0.02")]
     public void Few_images_are_augmented_and_many_get_a_penalty(int images, params string[] expected)
     {
         var size = TrainingSize.Choose("class_conditional", images, 32, 1, hours: 1 / 6.0, onGpu: false);
         var recipe = TrainingRecipe.Choose("class_conditional", size, TrainingRecipe.HasFewImages(size, images));
-        Assert.Equal(expected, recipe.Losses.Select(line => line.Field).TakeLast(2));
+        Assert.Equal(expected, recipe.Losses.Select(line => line.Field).Skip(2));
     }
 
     [Fact]

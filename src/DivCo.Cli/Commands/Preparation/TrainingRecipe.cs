@@ -44,7 +44,7 @@ internal sealed record TrainingRecipe(
         var oneImage = ("extra_code: false", "true shows the discriminator two images for each condition");
 
         // Without augmentation or R1, the discriminator wins after a few thousand steps. The weight scales as in Karras et al. (NeurIPS 2020).
-        var weight = hasFewImages ? 0 : 0.02 * size.Image.Pixels / (32 * size.Batch);
+        var weight = 0.02 * size.Image.Pixels / (32 * size.Batch);
         var penalty = ($"r1: {weight:0.###}", "without augment, this keeps the discriminator from winning");
 
         const string Average = "average: 0.999";
@@ -54,6 +54,7 @@ internal sealed record TrainingRecipe(
             ("objective: divco", "for a plain GAN, write none and remove the next line"),
             ("negatives: 4", "images from distant latents, which an image must differ from"),
         ];
+        (string, string)[] plain = [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment];
         var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
@@ -69,12 +70,8 @@ internal sealed record TrainingRecipe(
                 [.. contrast, augment],
                 [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
             ),
-            _ => new(
-                "projection",
-                Average,
-                [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment, penalty],
-                [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]
-            ),
+            _ when hasFewImages => new("projection", Average, plain, [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]),
+            _ => new("projection", $"lr_discriminator: 0.001, {Average}", [.. plain, penalty], [rates]),
         };
     }
 
