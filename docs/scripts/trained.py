@@ -62,15 +62,13 @@ def train(options, name, spec, reuse=False):
     settings.
     """
     results, file = options.results, options.results / f"{name}.yaml"
-    if options.features and not isinstance(spec, str) and "evaluation" in (trial := spec["trial"]):
+    if options.features and "evaluation" in (trial := spec["trial"]):
         spec = spec | {
             "trial": trial
             | {"evaluation": trial["evaluation"] | {"features": str(pathlib.Path(options.features).resolve())}}
         }
     text = (
-        spec
-        if isinstance(spec, str)
-        else json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2)
+        json.dumps({"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}, indent=2)
         + "\n"
     )
     if file.exists() and file.read_text() != text:
@@ -136,10 +134,6 @@ def number(metrics, name):
     return math.nan if metrics.get(name) is None else float(metrics[name])
 
 
-def figures(trial, names):
-    return [number(trial["metrics"], name) for name in names]
-
-
 def reports(folder):
     """Returns the reports of a trial. A failed one may have none, or an unfinished last line, which is ignored."""
     file = folder / "metrics.jsonl"
@@ -173,16 +167,6 @@ def difference(values, others):
 def spread(values):
     values = [value for value in values if math.isfinite(value)]
     return f"{statistics.fmean(values):.3g} ± {statistics.stdev(values):.2g}" if len(values) > 1 else "-"
-
-
-def pace(folder):
-    """Returns a trial's samples per second.
-
-    Uses the fastest tenth of its reports, in case the machine had other work.
-    """
-    return statistics.quantiles(
-        [report["metrics"]["samples_per_s"] for report in reports(folder) if "samples_per_s" in report["metrics"]], n=10
-    )[-1]
 
 
 def row(cells):

@@ -1,4 +1,4 @@
-"""Draws scatter plots as SVG, for claim and fronts. Needs no packages."""
+"""Draws the axes and the legend of a plot as SVG. Needs no packages."""
 
 from html import escape
 
@@ -42,16 +42,6 @@ class Panel:
 
     def y(self, value):
         return self.top + self.height - (value - self.low[1]) / (self.high[1] - self.low[1]) * self.height
-
-    def holds(self, point):
-        return all(low <= value <= high for low, value, high in zip(self.low, point, self.high))
-
-    def dots(self, points, colour, radius=2, opacity=0.35):
-        self.parts += [
-            f'<circle cx="{self.x(a):.1f}" cy="{self.y(b):.1f}" r="{radius}" fill="{colour}" opacity="{opacity}"/>'
-            for a, b in points
-            if self.holds((a, b))
-        ]
 
 
 def svg(width, height, panels, legend):
