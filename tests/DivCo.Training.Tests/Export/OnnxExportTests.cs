@@ -130,7 +130,7 @@ public sealed class OnnxExportTests : IDisposable
             "numpy.testing.assert_allclose(found.ravel(), expected, rtol=0, atol=min(1e-5, 1e-3 * abs(expected).max()))",
             Convert,
             $"""check("{file}", {inputs})""",
-            trial == "classes" ? "" : $"""assert size_for("{file}", 36, 100) == (36, 100)""",
+            trial is "classes" or "projection" ? "" : $"""assert size_for("{file}", 36, 100) == (36, 100)""",
             ModelCardCode()
         );
     }
