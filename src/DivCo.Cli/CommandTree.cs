@@ -28,6 +28,7 @@ internal static class CommandTree
             {
                 InitCommand.Folder,
                 InitCommand.File,
+                InitCommand.TaskName,
                 InitCommand.Crop,
                 InitCommand.Hours,
             }.WithAction(invoke, InitCommand.RunAsync),

@@ -59,6 +59,7 @@ public sealed class FirstDayTests : IDisposable
 
     [Theory]
     [InlineData(DatasetKind.LabelledImages, 48, 12, 32)]
+    [InlineData(DatasetKind.LabelledImages, 50_000, 12, 32)]
     [InlineData(DatasetKind.LabelledImages, 20, 0, 16)]
     [InlineData(DatasetKind.ImagePairs, 9, 0, 4)]
     [InlineData(DatasetKind.ImageDomains, 2, 0, 1)]
@@ -131,6 +132,10 @@ public sealed class FirstDayTests : IDisposable
     private static string Write(string name, string path, FolderGuess guess)
     {
         var size = TrainingSize.Choose(DatasetKinds.TaskOf(guess.Kind), guess.Images, 32, 1, hours: 1, onGpu: false);
-        return FirstSweep.Write(name, path, new(path, guess, size, new([], []), HasGpus: false));
+        var proposal = new ImageProposal(path, guess, size, new([], []), HasGpus: false)
+        {
+            HasFewImages = TrainingRecipe.HasFewImages(size, guess.Images),
+        };
+        return FirstSweep.Write(name, path, proposal);
     }
 }

@@ -22,7 +22,7 @@ internal sealed record ImageProposal(
     private const int MeasuredSeconds = 20;
 
     /// <summary>Decided by the estimated number of steps, so a measurement doesn't change it.</summary>
-    public bool HasFewImages { get; private init; }
+    public bool HasFewImages { get; init; }
 
     /// <summary>Returns the name of a sweep for these images.</summary>
     public static string ChooseName(string folder)
@@ -32,20 +32,17 @@ internal sealed record ImageProposal(
     }
 
     /// <summary>Looks at some of the images, and chooses the task and the sizes. The time of a step is an estimate.</summary>
-    /// <param name="crop">The value of <c>dataset.crop</c>. Null to choose it by the images' sizes.</param>
-    /// <param name="hours">Time to train. Null for ten minutes.</param>
     /// <exception cref="CommandException">The images can't be used.</exception>
     public static async Task<ImageProposal> CreateAsync(
         string folder,
         bool hasGpus,
-        string? crop,
-        double? hours,
+        ProposalOptions options,
         CancellationToken cancel
     )
     {
         try
         {
-            var creating = Task.Run(() => Create(folder, hasGpus, crop, hours), cancel);
+            var creating = Task.Run(() => Create(folder, hasGpus, options), cancel);
             return await creating.WaitAsync(cancel);
         }
         catch (DatasetException e)
@@ -68,29 +65,23 @@ internal sealed record ImageProposal(
     /// <param name="path">The value of <c>dataset.path</c>.</param>
     public string Write(string path) => FirstSweep.Write(ChooseName(Folder), path, this);
 
-    private static ImageProposal Create(string folder, bool hasGpus, string? crop, double? hours)
+    private static ImageProposal Create(string folder, bool hasGpus, ProposalOptions options)
     {
-        var guess = FolderGuess.Create(folder);
+        var hours = options.Hours ?? UsualHours;
+        var guess = FolderGuess.Create(folder, options.Task);
         if (guess.Kind == DatasetKind.Tensors)
         {
-            return new(folder, guess, TrainingSize.ForTensors(guess.Images, hours ?? UsualHours), new([], []), hasGpus);
+            return new(folder, guess, TrainingSize.ForTensors(guess.Images, hours), new([], []), hasGpus);
         }
 
         var (values, isPack) = guess.Survey(folder);
 
         // Resizing would remove the blur and the noise that a model should learn to undo.
-        crop ??= guess.Scales is null ? null : "random";
+        var crop = options.Crop ?? (guess.Scales is null ? null : "random");
         crop ??= values.All(part => part.HasOneSize) ? "none" : "center";
         var aspect = crop == "random" ? 1 : values[^1].Aspect;
         var task = DatasetKinds.TaskOf(guess.Kind);
-        var size = TrainingSize.Choose(
-            task,
-            guess.Images,
-            values[^1].ShortestSide,
-            aspect,
-            hours ?? UsualHours,
-            hasGpus
-        );
+        var size = TrainingSize.Choose(task, guess.Images, values[^1].ShortestSide, aspect, hours, hasGpus);
         if (guess.Scales is { B: var scale })
         {
             size = size with { Image = size.Image.Divide(scale).Multiply(scale) };

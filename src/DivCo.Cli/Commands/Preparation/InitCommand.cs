@@ -24,6 +24,11 @@ internal static class InitCommand
         HelpName = "file",
     };
 
+    public static readonly Option<string?> TaskName = new Option<string?>("--task")
+    {
+        Description = "Read the images as classes, as pairs or as two domains (default: by the folder's layout)",
+    }.AcceptOnlyFromAmong(Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired);
+
     public static readonly Option<string?> Crop = new Option<string?>("--crop")
     {
         Description =
@@ -59,15 +64,28 @@ internal static class InitCommand
             );
         }
 
-        var hours = arguments.GetValue(Hours);
+        var options = new ProposalOptions(
+            arguments.GetValue(TaskName),
+            arguments.GetValue(Crop),
+            arguments.GetValue(Hours)
+        );
         var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel);
-        var proposal = await ImageProposal.CreateAsync(folder, hasGpus, arguments.GetValue(Crop), hours, cancel);
+        var proposal = await ImageProposal.CreateAsync(folder, hasGpus, options, cancel);
         if (proposal.Guess is { Kind: DatasetKind.Tensors } or { Scales: not null })
         {
             var data = proposal.Guess.Scales is { } scales ? $"pairs whose sizes are {scales}" : "named tensors";
             throw new CommandException(
                 ExitCode.Usage,
                 $"{folder} has {data}, which need your own step; run '{Display.Program} run {Display.FormatPath(folder)} --set step=FILE'"
+            );
+        }
+
+        var task = DatasetKinds.TaskOf(proposal.Guess.Kind);
+        if (options.Task is not null && options.Task != task)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--task {options.Task}: {folder} is a pack for task {task}; remove --task"
             );
         }
 
@@ -88,7 +106,7 @@ internal static class InitCommand
         }
 
         // GPUs differ too much in speed for an estimate.
-        if (hours is not null || hasGpus)
+        if (options.Hours is not null || hasGpus)
         {
             proposal = await proposal.MeasureAsync(sweep.Spec, terminal, cancel);
         }
@@ -105,7 +123,7 @@ internal static class InitCommand
         var time = Display.Format(size.Steps * TimeSpan.FromSeconds(size.StepSeconds));
         terminal.Out.WriteLine(
             $"""
-            wrote {shown}: {Purpose(DatasetKinds.TaskOf(proposal.Guess.Kind))}
+            wrote {shown}: {Purpose(task)}
             {size.Steps} steps take about {time} on one device; --hours sets another time
               {Display.Program} validate {shown} --preview   shows the first training images
               {Display.Program} run {shown}                  trains on this machine
@@ -117,7 +135,8 @@ internal static class InitCommand
     private static string Purpose(string task) =>
         task switch
         {
-            Tasks.Paired => "learns to generate the target of each pair from its input",
+            Tasks.Paired =>
+                "learns to generate the target of each pair from its input; if these aren't pairs, use --task",
             Tasks.Unpaired => "learns to translate images between the two folders",
             _ => "learns to generate new images of each class",
         };

@@ -57,7 +57,8 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
         var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel);
-        var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, crop: null, hours: null, cancel);
+        var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
+        var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);
         var images = SweepDraft
             .Empty.Change(FieldChanges.Create("name", ImageProposal.ChooseName(folder)))
             .Change(FieldChanges.Create("dataset.name", KnownDataset.ImageFolder))

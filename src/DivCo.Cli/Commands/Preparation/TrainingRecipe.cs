@@ -54,7 +54,12 @@ internal sealed record TrainingRecipe(
             ("objective: divco", "for a plain GAN, write none and remove the next line"),
             ("negatives: 4", "images from distant latents, which an image must differ from"),
         ];
-        (string, string)[] plain = [("objective: none", "for DivCo's contrastive term, write divco"), oneImage, augment];
+        (string, string)[] plain =
+        [
+            ("objective: none", "for DivCo's contrastive term, write divco"),
+            oneImage,
+            augment,
+        ];
         var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
@@ -70,7 +75,12 @@ internal sealed record TrainingRecipe(
                 [.. contrast, augment],
                 [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
             ),
-            _ when hasFewImages => new("projection", Average, plain, [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]),
+            _ when hasFewImages => new(
+                "projection",
+                Average,
+                plain,
+                [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]
+            ),
             _ => new("projection", $"lr_discriminator: 0.001, {Average}", [.. plain, penalty], [rates]),
         };
     }

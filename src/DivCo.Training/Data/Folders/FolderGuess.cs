@@ -1,5 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
+using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Data.Folders;
 
@@ -28,8 +29,9 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 
     /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
     /// <param name="path">Absolute path of the folder or the pack.</param>
+    /// <param name="task">The task that the user chose, if any. It decides the kind of a folder; a pack keeps its own.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
-    public static FolderGuess Create(string path)
+    public static FolderGuess Create(string path, string? task = null)
     {
         if (DataPack.IsAt(path))
         {
@@ -38,7 +40,19 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 
         var root = FolderTree.Open(Path.TrimEndingDirectorySeparator(path));
         var request = CreateRequest(path);
-        var domains = Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
+        if (task == TaskNames.Unpaired)
+        {
+            return Create(root, request with { Kind = DatasetKind.ImageDomains });
+        }
+
+        var areClasses = task == TaskNames.ClassConditional;
+        var domains = areClasses ? null : Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
+        var asPairs = request with { Kind = DatasetKind.ImagePairs };
+        if (task == TaskNames.Paired)
+        {
+            return Create(root, asPairs) with { AreHalves = domains is null };
+        }
+
         if (domains is null && TableLayout.Guess(root) is { } labels)
         {
             return Create(root, request with { Kind = DatasetKind.LabelledImages, Labels = labels }) with
@@ -47,9 +61,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             };
         }
 
-        if (
-            Read(root, request with { Kind = DatasetKind.ImagePairs }, layout => ArePairs(layout, domains)) is { } pairs
-        )
+        if (!areClasses && Read(root, asPairs, layout => ArePairs(layout, domains)) is { } pairs)
         {
             return pairs with { AreHalves = domains is null };
         }
@@ -67,7 +79,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
     /// <summary>
     /// Measures the values of the training images, for each image of a sample. If the result decides on a range or on labels, it comes from all images.
     /// </summary>
-    /// <inheritdoc cref="Create(string)"/>
+    /// <inheritdoc cref="Create(string, string)"/>
     public (IReadOnlyList<ValueSurvey> Values, bool IsPack) Survey(string path)
     {
         var source = ImageFolder.Find(

@@ -31,6 +31,22 @@ public sealed class FolderGuessTests : IDisposable
         Assert.Equal(width == 16, guess.AreHalves);
     }
 
+    [Theory]
+    [InlineData("A/1.png B/1.png", 8, "unpaired")]
+    [InlineData("A/1.png B/1.png", 8, "class_conditional")]
+    [InlineData("1.png 2.png", 16, "class_conditional")]
+    [InlineData("1.png 2.png", 24, "paired")]
+    public void A_chosen_task_overrules_the_guess(string files, int width, string task)
+    {
+        foreach (var file in files.Split(' '))
+        {
+            _tree.Add(file, 1, width, 8);
+        }
+
+        Assert.NotEqual(DatasetKinds.NeededBy(task), FolderGuess.Create(_tree.Root).Kind);
+        Assert.Equal(DatasetKinds.NeededBy(task), FolderGuess.Create(_tree.Root, task).Kind);
+    }
+
     [Fact]
     public void Images_that_lie_deeper_are_found()
     {
