@@ -78,7 +78,7 @@ class Guide(unittest.TestCase):
 class Readme(Guide):
     def test_quick_start(self):
         self.follow("README.md", until="Install")
-        self.assert_written("results/photos-*/trials/0/samples/*.png", "best.png")
+        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "best.png")
 
 
 class FirstHour(Guide):
