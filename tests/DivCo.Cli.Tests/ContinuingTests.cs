@@ -24,6 +24,7 @@ public sealed class ContinuingTests
         var reused = Create("new", changed);
         reused.Status.Trials[0].Reused = new Reuse();
         Assert.Null(ChangedFile.Explain(reused, earlier));
+        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec { Step = "vae.step" }), earlier));
         Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec { Steps = 5000 }), earlier));
         Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec(changed) { StartFrom = "old" }), earlier));
     }

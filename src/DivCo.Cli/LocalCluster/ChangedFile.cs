@@ -31,11 +31,14 @@ internal static class ChangedFile
         }
     }
 
-    /// <summary>Names the settings that differ from those of the last sweep with this name. Null if there are none, or the sweep continues some work.</summary>
+    /// <summary>Names the settings that differ from those of the last sweep with this name and kind of step. Null if there are none, or the sweep continues some work.</summary>
     public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps)
     {
         var old = sweeps
             .Where(other => other.Spec.Name == sweep.Spec.Name && other.Status.Best.Length > 0)
+            .Where(other =>
+                other.Spec.Trial.HasStep == sweep.Spec.Trial.HasStep && other.Spec.Trial.Task == sweep.Spec.Trial.Task
+            )
             .MaxBy(other => other.Status.SubmittedAt);
         if (
             old is null
@@ -49,6 +52,13 @@ internal static class ChangedFile
 
         var before = Select(old.Spec.Trial);
         var now = Select(sweep.Spec.Trial);
+        if (before.HasSteps != now.HasSteps)
+        {
+            // The steps only count with a schedule, so the change of schedule is the whole reason.
+            before.ClearSteps();
+            now.ClearSteps();
+        }
+
         var changes = (
             from path in ParameterPath.In(before, now)
             where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)

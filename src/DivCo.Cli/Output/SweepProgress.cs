@@ -122,7 +122,10 @@ internal static class SweepEvents
         string.Concat(
             from name in KnownMetrics.Sort(checkpoint.Metrics.Keys)
             let isMeasured = spec is not null && StepFields.IsMeasured(spec, name)
-            where isMeasured || name == MetricNames.Diversity || MetricNames.IsEvaluated(name)
+            where
+                isMeasured
+                || name is MetricNames.ImageDistance or MetricNames.Diversity
+                || MetricNames.IsEvaluated(name)
             select $" {name} {Terminal.FormatNumber(checkpoint.Metrics[name])}"
         );
 }

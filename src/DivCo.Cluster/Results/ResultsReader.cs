@@ -291,7 +291,11 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var file = new FileInfo(_layout.GetSweep(id).Summary);
         if (!SweepId.IsValid(id) || !file.Exists)
         {
-            throw NotFound($"sweep {id}");
+            var others = Ids(folder)
+                .OrderByDescending(other => other.StartsWith(id, StringComparison.Ordinal))
+                .ThenBy(other => other, StringComparer.Ordinal)
+                .ToList();
+            throw NotFound($"sweep {id}", others.Count > 0 ? $"; the folder has {CountText.List(others)}" : "");
         }
 
         try
@@ -341,8 +345,8 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private static IEnumerable<string> Ids(string folder) =>
         new ResultsLayout(folder).ListSweeps().Where(sweep => File.Exists(sweep.Summary)).Select(sweep => sweep.Id);
 
-    private RpcException NotFound(string what) =>
-        new(new Status(StatusCode.NotFound, $"there is no {what} in {folder}, and no server is running"));
+    private RpcException NotFound(string what, string hint = "") =>
+        new(new Status(StatusCode.NotFound, $"there is no {what} in {folder}, and no server is running{hint}"));
 
     private static RpcException NeedsServer() =>
         new(

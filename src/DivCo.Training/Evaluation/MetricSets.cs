@@ -82,7 +82,7 @@ internal static class MetricSets
     {
         var shape = images.Shape;
         var conditions = generated.Conditions;
-        var ofEach = $"{conditions.Count} conditions, {EvaluationPlan.PairImages}";
+        var ofEach = $"a sample of {conditions.Count} conditions, {EvaluationPlan.PairImages}";
         var sets = new List<MetricSet>();
         if (nets.Features is { } net)
         {

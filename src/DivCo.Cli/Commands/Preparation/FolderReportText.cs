@@ -32,7 +32,7 @@ internal sealed class FolderReportText(TrialSpec trial)
         if (few.Count > 0)
         {
             warnings.Add(
-                $"few images of {CountText.List(few)}: generated images will be copies of them; add images{(training.Folders.Count > 1 ? ", or leave these out" : "")}"
+                $"few images of {CountText.List(few)}: generated images will be copies of them; add images{(training.Folders.Count > few.Count ? ", or leave these out" : "")}"
             );
         }
 

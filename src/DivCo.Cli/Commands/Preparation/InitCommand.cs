@@ -135,8 +135,8 @@ internal static class InitCommand
     private static string Purpose(string task) =>
         task switch
         {
-            Tasks.Paired =>
-                "learns to generate the target of each pair from its input; if these aren't pairs, use --task",
+            Tasks.Paired => "learns to generate the target of each pair from its input\n"
+                + "if these aren't pairs, remove the file, and add --task unpaired or --task class_conditional",
             Tasks.Unpaired => "learns to translate images between the two folders",
             _ => "learns to generate new images of each class",
         };
