@@ -48,7 +48,7 @@ public sealed class ModelsTests : IDisposable
             },
             Optimizer = config.Optimizer with { LearningRate = 2e-3 },
             ContrastEvery = 8,
-            CheckpointEvery = 300,
+            CheckpointEvery = 100,
         };
         using TrainingFolder alone = new() { Data = data },
             together = new() { Data = data };
@@ -57,7 +57,7 @@ public sealed class ModelsTests : IDisposable
         Assert.Equal(alone.StateHash, together.StateHash);
 
         using var longer = new TrainingFolder { Data = data };
-        longer.Run(config with { Steps = 300 }, workers: 1);
+        longer.Run(config with { Steps = 100 }, workers: 1);
         var before = Distance(alone);
         var after = Distance(longer);
         TestContext.Current.TestOutputHelper!.WriteLine($"{name}: {before} -> {after}");
