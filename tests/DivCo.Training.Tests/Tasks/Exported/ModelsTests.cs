@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Tests.Data;
 using DivCo.Training.Tests.Tasks.Paired;
 
 namespace DivCo.Training.Tests.Tasks.Exported;
@@ -24,7 +25,7 @@ public sealed class ModelsTests : IDisposable
             from divco import models
 
             torch.manual_seed(0)
-            models.save_residual_gan("classes", classes=4, channels=1, width=4, latent_dim=10)
+            models.save_residual_gan("classes", classes=10, channels=1, width=4, latent_dim=10)
             models.save_modulated_unet("pairs", channels=1, width=4, latent_dim=4)
 
             size, labels = (18, 22), torch.eye(2)   # some levels have odd sides
@@ -33,7 +34,15 @@ public sealed class ModelsTests : IDisposable
             assert models.ModulatedUNet(size, channels=1, width=2)(images, torch.randn(2, 8)).shape == (2, 1, *size)
             """
         );
-        Check("classes", TestTrials.Config(2) with { Adversarial = AdversarialForm.Hinge }, TestTrials.Modes);
+
+        // The images of modes are nearly all black, and there the residual generator turns black for good.
+        var clothes = DatasetCatalog.Open("fashion-mnist", Split.Train, 32, 1, DataRoot.OfFashionMnist());
+        var classes = TestTrials.Config(2) with
+        {
+            Dataset = new DatasetConfig { Name = "fashion-mnist", Flip = false },
+            Adversarial = AdversarialForm.Hinge,
+        };
+        Check("classes", classes, clothes);
         Check("pairs", PairedTrials.Config(2), PairedTrials.Waves);
     }
 
