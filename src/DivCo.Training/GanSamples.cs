@@ -23,7 +23,7 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut
             [MetricNames.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
             [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
         };
-        return (SamplePicture.EncodePng(task, run.Replica.Dataset, images, GetRowNames()), metrics);
+        return (SamplePicture.EncodePng(run.Replica.Dataset, task.PictureConditions, images), metrics);
     }
 
     public void Dispose() => _judge.Dispose();
@@ -49,10 +49,4 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut
             weights.ForEach(tensors => tensors.Dispose());
         }
     }
-
-    /// <summary>Returns the class names of the picture's rows. Null if the conditions are images.</summary>
-    private IEnumerable<string>? GetRowNames() =>
-        run.Replica.Dataset is LabelledImages labelled
-            ? task.PictureConditions.Select(condition => SampleGrid.Label(labelled.NameOf(condition), condition))
-            : null;
 }

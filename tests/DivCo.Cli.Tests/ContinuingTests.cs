@@ -17,16 +17,34 @@ public sealed class ContinuingTests
             Optimizer = new OptimizerSpec { Lr = 0.5 },
             Steps = 5000,
         };
-        var message = ChangedFile.Explain(Create("new", changed), earlier)!;
+        var message = EarlierRun.Explain(Create("new", changed), earlier)!;
         Assert.Mentions(message, "optimizer.lr", "0.5", "0.0002", "start_from: old/0");
         Assert.DoesNotContain("5000", message, StringComparison.Ordinal);
 
         var reused = Create("new", changed);
         reused.Status.Trials[0].Reused = new Reuse();
-        Assert.Null(ChangedFile.Explain(reused, earlier));
-        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec { Step = "vae.step" }), earlier));
-        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec { Steps = 5000 }), earlier));
-        Assert.Null(ChangedFile.Explain(Create("new", new TrialSpec(changed) { StartFrom = "old" }), earlier));
+        Assert.Null(EarlierRun.Explain(reused, earlier));
+        Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec { Step = "vae.step" }), earlier));
+        Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec { Steps = 5000 }), earlier));
+        Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec(changed) { StartFrom = "old" }), earlier));
+    }
+
+    [Fact]
+    public void Work_that_goes_on_under_a_new_id_is_mentioned_under_both()
+    {
+        var old = Create("old", new TrialSpec());
+        var next = Create("next", new TrialSpec());
+        old.Status.SubmittedAt = new() { Seconds = 1 };
+        next.Status.SubmittedAt = new() { Seconds = 2 };
+        next.Status.Trials[0].Steps = 1000;
+        next.Status.Trials[0].Reused = new Reuse { TrialId = "old/0", Steps = 572 };
+        Assert.Mentions(EarlierRun.Explain(next, [old])!, "572", "old/0", "next");
+        Assert.Null(EarlierRun.Explain(next, [old, next]));
+
+        Assert.Equal("next", BestCheckpoint.FindNewer(old, [old, next]));
+        Assert.Null(BestCheckpoint.FindNewer(next, [old, next]));
+        next.Spec.Name = "unrelated";
+        Assert.Null(BestCheckpoint.FindNewer(old, [old, next]));
     }
 
     [Fact]

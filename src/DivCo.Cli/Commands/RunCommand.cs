@@ -166,7 +166,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         try
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = ChangedFile.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
+            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
             if (decisions.Unanswered is { } trial && !cancel.IsCancellationRequested)

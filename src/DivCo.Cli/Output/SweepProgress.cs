@@ -111,21 +111,29 @@ internal static class SweepEvents
     {
         var metrics = KnownMetrics
             .Sort(trial.Metrics.Keys)
-            .Where(name => name != MetricNames.Diversity && !MetricNames.IsEvaluated(name))
+            .Where(name => !IsOfCheckpoint(name, spec))
             .Select(name => $" {name} {Terminal.FormatNumber(trial.Metric(name))}");
         var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
         return $"{trial.Id} step {trial.Step}/{trial.Steps}{string.Concat(metrics)}{left}";
     }
 
-    /// <summary>Returns the metrics of a checkpoint that come from its evaluation or from a step's method <c>measure</c>, and its diversity.</summary>
     private static string FormatMetrics(Checkpoint checkpoint, SweepSpec? spec) =>
         string.Concat(
             from name in KnownMetrics.Sort(checkpoint.Metrics.Keys)
-            let isMeasured = spec is not null && StepFields.IsMeasured(spec, name)
-            where
-                isMeasured
-                || name is MetricNames.ImageDistance or MetricNames.Diversity
-                || MetricNames.IsEvaluated(name)
+            where IsOfCheckpoint(name, spec)
             select $" {name} {Terminal.FormatNumber(checkpoint.Metrics[name])}"
         );
+
+    /// <summary>Returns whether a metric describes a checkpoint's samples, and so would be out of date in the line of a later step.</summary>
+    private static bool IsOfCheckpoint(string name, SweepSpec? spec) =>
+        name
+            is MetricNames.ImageDistance
+                or MetricNames.ImageDistanceError
+                or MetricNames.RealismGap
+                or MetricNames.FitGap
+                or MetricNames.CopiedShare
+                or MetricNames.Diversity
+                or MetricNames.SampleVariance
+        || MetricNames.IsEvaluated(name)
+        || (spec is not null && StepFields.IsMeasured(spec, name));
 }

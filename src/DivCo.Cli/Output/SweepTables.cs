@@ -76,6 +76,12 @@ internal static class SweepTables
     /// <summary>Writes the results of a sweep as JSON or text. The text lists the checkpoint and the picture of the best trial only.</summary>
     public static void WriteSweep(this Terminal terminal, Sweep sweep)
     {
+        if (terminal is { Json: true, MessageFormat: OutputFormat.Json } && sweep.Status.Trials.Count > 1)
+        {
+            // A caller such as the Python package keeps the result, and shows its user only the messages.
+            terminal.WriteInfo(FormatBestTrials(sweep), MessageKind.Progress);
+        }
+
         if (terminal.Json)
         {
             terminal.WriteJson(sweep);
@@ -144,6 +150,16 @@ internal static class SweepTables
 
         IEnumerable<string> PlacesOf(Trial trial) =>
             FormatPaths(trial, withFiles: isHere && (!onlyBest || trial.Id == sweep.Status.Best));
+    }
+
+    private static string FormatBestTrials(Sweep sweep)
+    {
+        const int Rows = 20;
+        const int Width = 120;
+        using var text = new StringWriter();
+        var table = CreateSummaryTable(sweep, [.. sweep.Status.Trials.OrderBy(SortKey).Take(Rows)], Width);
+        new Terminal(text, text, live: false).CreateConsole().Write(table);
+        return text.ToString().TrimEnd();
     }
 
     /// <summary>Returns the number of lines that fit on the screen. A file has no limit.</summary>

@@ -1,39 +1,74 @@
 using System.Runtime.InteropServices;
 using DivCo.Training.Data;
-using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Export;
 
 /// <summary>
-/// The picture of a checkpoint's samples, with a row for each condition. If conditions are images, each row starts with the condition's image.
+/// The picture of a checkpoint's samples, with a row for each condition. If conditions are images, a row starts with its input, and with the target of a pair.
 /// </summary>
 internal static class SamplePicture
 {
-    /// <param name="samples">Images as returned by <see cref="FixedSamples.Generate"/>.</param>
-    /// <inheritdoc cref="SampleGrid.EncodePng" path="/param[@name='names']"/>
-    public static byte[] EncodePng(GanTask task, Dataset dataset, float[] samples, IEnumerable<string>? names)
+    /// <param name="samples">Images of the conditions, as returned by <see cref="FixedSamples.Generate"/>.</param>
+    public static byte[] EncodePng(Dataset dataset, IReadOnlyList<int> conditions, float[] samples)
     {
-        var conditions = task.PictureConditions;
         var colours = SampleGrid.CountColours(dataset);
         var size = FixedSamples.SizeOf(dataset.Channels, dataset.ImageSize);
-        var length = dataset.Channels * size.Pixels;
-        var cells = new List<float>(conditions.Count * (1 + FixedSamples.PerCondition) * colours * size.Pixels);
-        for (var sample = 0; sample < samples.Length / length; sample++)
+        var generated = samples.Chunk(dataset.Channels * size.Pixels).Chunk(FixedSamples.PerCondition);
+        List<float> cells = [];
+        foreach (var (condition, row) in conditions.Zip(generated))
         {
-            using var scope = NewDisposeScope();
-            var (row, column) = Math.DivRem(sample, FixedSamples.PerCondition);
-            if (column == 0 && task.ConditionImage(conditions[row]) is { } input)
+            var real = ReadRealImages(dataset, condition)
+                .Select(image => AreaResize.Apply(image, dataset.ImageSize, size));
+            foreach (var image in real.Concat(row))
             {
-                var small = AreaResize.Apply(ComputeDevice.Read<float>(input), dataset.ImageSize, size);
-                cells.AddRange(SampleGrid.ToVisible(small, (int)input.shape[0], colours));
+                cells.AddRange(SampleGrid.ToVisible(image, image.Length / size.Pixels, colours));
             }
-
-            cells.AddRange(SampleGrid.ToVisible(samples.AsSpan(sample * length, length), dataset.Channels, colours));
         }
 
         var columns = cells.Count / conditions.Count / colours / size.Pixels;
-        return SampleGrid.EncodePng(CollectionsMarshal.AsSpan(cells), conditions.Count, columns, colours, size, names);
+        return SampleGrid.EncodePng(
+            CollectionsMarshal.AsSpan(cells),
+            conditions.Count,
+            columns,
+            colours,
+            size,
+            NameRows(dataset, conditions),
+            NameColumns(dataset)
+        );
     }
+
+    private static float[][] ReadRealImages(Dataset dataset, int condition)
+    {
+        var image = new float[dataset.ImageLength];
+        switch (dataset)
+        {
+            case ImagePairs pairs:
+                var input = new float[pairs.InputLength];
+                pairs.CopyPair(condition, Augmentation.None, input, image);
+                return [input, image];
+            case ImageDomains:
+                dataset.CopyCondition(condition, image);
+                return [image];
+            default:
+                return [];
+        }
+    }
+
+    private static string[] NameColumns(Dataset dataset) =>
+        dataset switch
+        {
+            ImagePairs => ["input", "target", "samples"],
+            ImageDomains => ["input", "samples"],
+            _ => [],
+        };
+
+    private static IEnumerable<string> NameRows(Dataset dataset, IReadOnlyList<int> conditions) =>
+        dataset switch
+        {
+            LabelledImages images => conditions.Select(label => SampleGrid.Label(images.NameOf(label), label)),
+            ImageDomains domains => conditions
+                .Select(input => input < domains.CountA ? 1 : 0)
+                .Select(domain => $"to {SampleGrid.Label(domains.DomainNames[domain], domain)}"),
+            _ => [],
+        };
 }

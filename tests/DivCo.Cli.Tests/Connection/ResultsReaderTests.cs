@@ -178,6 +178,7 @@ public sealed class ResultsReaderTests : IDisposable
             missing.Out,
             StringComparison.Ordinal
         );
+        Assert.Mentions(missing.Out, "photos-2", "photos-1");
         Assert.Equal(3, (await Call("get", "photos-1/7")).Code);
     }
 

@@ -25,6 +25,13 @@ internal static class BestCheckpoint
             Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
         }
 
+        if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweeps()) is { } newer)
+        {
+            terminal.WriteRemark(
+                $"{sweep.Id} hasn't finished, and there is a newer sweep of {sweep.Spec.Name}: {newer}"
+            );
+        }
+
         return chosen;
 
         void MentionTie(string what, IReadOnlyList<int> others)
@@ -71,6 +78,14 @@ internal static class BestCheckpoint
             );
         }
     }
+
+    /// <summary>Returns the id of the last sweep with the same name. Null if none came after this one.</summary>
+    public static string? FindNewer(Sweep sweep, IEnumerable<Sweep> sweeps) =>
+        sweeps
+            .Where(other => other.Spec?.Name == sweep.Spec.Name)
+            .Where(other => other.Status.SubmittedAt?.ToDateTime() > sweep.Status.SubmittedAt?.ToDateTime())
+            .MaxBy(other => other.Status.SubmittedAt)
+            ?.Id;
 
     private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
         Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));

@@ -4,8 +4,8 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.LocalCluster;
 
-/// <summary>The explanation of why a <c>divco run</c> trains from step 0, although the user has run a file with the same name before.</summary>
-internal static class ChangedFile
+/// <summary>Tells the user how a new <c>divco run</c> relates to an earlier one: whose steps it takes over, or why it trains from step 0.</summary>
+internal static class EarlierRun
 {
     /// <summary>Passes on a sweep's revisions. When its first trial trains, writes the result of <see cref="Explain"/>.</summary>
     /// <param name="sweeps">The sweeps that the results folder had before this run.</param>
@@ -31,8 +31,19 @@ internal static class ChangedFile
         }
     }
 
-    /// <summary>Names the settings that differ from those of the last sweep with this name and kind of step. Null if there are none, or the sweep continues some work.</summary>
-    public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps)
+    /// <summary>Returns null if the sweep isn't new, or there is nothing to say.</summary>
+    public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps) =>
+        sweep.Status.Trials[0] switch
+        {
+            _ when sweeps.Any(other => other.Id == sweep.Id) => null,
+            { Reused: null } => ExplainChanges(sweep, sweeps),
+            { Reused: var reused } trial when reused.Steps < trial.Steps =>
+                $"{trial.Id} goes on from step {reused.Steps} of {reused.TrialId}, which stays as it is; for the new model, name {sweep.Id}",
+            _ => null,
+        };
+
+    /// <summary>Names the settings that differ from those of the last sweep with this name and kind of step.</summary>
+    private static string? ExplainChanges(Sweep sweep, IReadOnlyList<Sweep> sweeps)
     {
         var old = sweeps
             .Where(other => other.Spec.Name == sweep.Spec.Name && other.Status.Best.Length > 0)
@@ -40,12 +51,7 @@ internal static class ChangedFile
                 other.Spec.Trial.HasStep == sweep.Spec.Trial.HasStep && other.Spec.Trial.Task == sweep.Spec.Trial.Task
             )
             .MaxBy(other => other.Status.SubmittedAt);
-        if (
-            old is null
-            || sweeps.Any(other => other.Id == sweep.Id)
-            || sweep.Spec.Trial.HasStartFrom
-            || sweep.Status.Trials[0].Reused is not null
-        )
+        if (old is null || sweep.Spec.Trial.HasStartFrom)
         {
             return null;
         }
