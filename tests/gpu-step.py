@@ -17,11 +17,18 @@ from torch import nn
 from torch.nn import functional
 
 width, size, batch = (int(argument) for argument in sys.argv[1:4])
-device, precision, seconds = "cuda", sys.argv[4], float(sys.argv[5])
-latent, classes, negatives, features, tau = 64, 10, 10, 128, 0.5
+device = "cuda"
+precision = sys.argv[4]
+seconds = float(sys.argv[5])
+latent = 64
+classes = 10
+negatives = 10
+features = 128
+tau = 0.5
 halvings = size.bit_length() - 3
 channels = [width << i for i in range(halvings)]
-judged_rows, contrasted = 2 * batch, batch // 8
+judged_rows = 2 * batch
+contrasted = batch // 8
 rows = judged_rows + (negatives + 1) * contrasted
 
 
@@ -79,7 +86,8 @@ def arithmetic():
     )
 
 
-generator, discriminator = Generator().to(device), Discriminator().to(device)
+generator = Generator().to(device)
+discriminator = Discriminator().to(device)
 head = torch.randn(channels[-1] * 16, features, device=device)
 codes = torch.randn(rows, latent, device=device)
 labels = functional.one_hot(torch.arange(rows, device=device) % classes, classes).float()
@@ -91,7 +99,8 @@ of_generator, of_discriminator = (
 
 
 def loss_of_discriminator(images):
-    real, fake = discriminator(reals, labels[:batch])[0], discriminator(images, labels[:judged_rows])[0]
+    real = discriminator(reals, labels[:batch])[0]
+    fake = discriminator(images, labels[:judged_rows])[0]
     return functional.softplus(-real).mean() + functional.softplus(fake).mean()
 
 
@@ -135,7 +144,8 @@ def measure(name, generate, judge, deceive, graph=False):
     for _ in range(5):
         run()
     torch.cuda.synchronize()
-    began, steps = time.perf_counter(), 0
+    began = time.perf_counter()
+    steps = 0
     while steps == 0 or time.perf_counter() - began < seconds:
         for _ in range(5):
             run()

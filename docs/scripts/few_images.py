@@ -10,7 +10,8 @@ import zlib
 
 # For each split: the prefix of its files in Fashion-MNIST, and the number of images to take from each class.
 SPLITS = {"train": ("train", 20), "test": ("t10k", 100)}
-SIZE, MARGIN = 28, 2
+SIZE = 28
+MARGIN = 2
 
 
 def write(folder):

@@ -9,7 +9,10 @@ class Panel:
     """A plot with two axes that cover all given points, with a small margin."""
 
     def __init__(self, points, labels, place=(0, 0, 760, 440), title=""):
-        self.left, self.top, self.width, self.height = place[0] + 64, place[1] + 40, place[2] - 80, place[3] - 92
+        self.left = place[0] + 64
+        self.top = place[1] + 40
+        self.width = place[2] - 80
+        self.height = place[3] - 92
         self.low, self.high = zip(*(self._range([point[axis] for point in points]) for axis in (0, 1)))
         self.parts = (
             [f'<text x="{self.left}" y="{self.top - 10}" font-weight="bold">{escape(title)}</text>'] if title else []
@@ -18,7 +21,8 @@ class Panel:
         for axis in (0, 1):
             step = next(step for step in STEPS if (self.high[axis] - self.low[axis]) / step <= 7)
             for tick in range(int(self.low[axis] // step) + 1, int(self.high[axis] // step) + 1):
-                at, text = (self.x, self.y)[axis](tick * step), f"{tick * step:.6g}"
+                at = (self.x, self.y)[axis](tick * step)
+                text = f"{tick * step:.6g}"
                 self.parts.append(
                     f'<path d="M{at:.1f} {self.top}V{bottom}" stroke="#eee"/><text x="{at:.1f}" y="{bottom + 18}" '
                     f'text-anchor="middle">{text}</text>'

@@ -61,7 +61,8 @@ def train(options, name, spec, reuse=False):
     With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same
     settings.
     """
-    results, file = options.results, options.results / f"{name}.yaml"
+    results = options.results
+    file = options.results / f"{name}.yaml"
     if options.features and "evaluation" in (trial := spec["trial"]):
         spec = spec | {
             "trial": trial

@@ -14,8 +14,11 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-NEGATIVES, CONTRAST_EVERY, REPORT_EVERY = 10, 8, 10
-task, width = sys.argv[1], int(sys.argv[2])
+NEGATIVES = 10
+CONTRAST_EVERY = 8
+REPORT_EVERY = 10
+task = sys.argv[1]
+width = int(sys.argv[2])
 
 
 def pinned(*shapes):
@@ -82,7 +85,8 @@ class Sum(nn.ModuleList):
 
 
 def class_conditional(batch=32, latent=100, classes=10):
-    w, few = width, batch // CONTRAST_EVERY
+    w = width
+    few = batch // CONTRAST_EVERY
 
     def up(a, b, *rest):
         return [nn.ConvTranspose2d(a, b, 4, *rest), nn.BatchNorm2d(b), nn.ReLU()]
@@ -98,8 +102,10 @@ def class_conditional(batch=32, latent=100, classes=10):
         nn.Tanh(),
     )
     trunk = nn.Sequential(nn.Conv2d(1 + classes, w, 4, 2, 1), nn.LeakyReLU(0.2), *down(w, 2 * w), *down(2 * w, 4 * w))
-    last, head = nn.Conv2d(4 * w, 1, 4), torch.randn(64 * w, 128).cuda()
-    of_generator, of_discriminator = adam(generator), adam(trunk, last)
+    last = nn.Conv2d(4 * w, 1, 4)
+    head = torch.randn(64 * w, 128).cuda()
+    of_generator = adam(generator)
+    of_discriminator = adam(trunk, last)
     rows = 2 * batch + (NEGATIVES + 1) * few
     inputs = pinned((rows, latent), (rows, classes), (batch, 1, 32, 32))
 
@@ -137,7 +143,8 @@ def paired(latent=8):
     )
     block = Sum([residual, nn.Sequential(nn.AvgPool2d(2), nn.Conv2d(w, 2 * w, 1))])
     encoder = nn.Sequential(nn.Conv2d(1, w, 4, 2, 1), block, nn.LeakyReLU(0.2), nn.AvgPool2d(8), nn.Flatten())
-    mean, log_variance = nn.Linear(2 * w, latent), nn.Linear(2 * w, latent)
+    mean = nn.Linear(2 * w, latent)
+    log_variance = nn.Linear(2 * w, latent)
 
     def patches(c):
         return nn.Sequential(
@@ -151,7 +158,8 @@ def paired(latent=8):
         )
 
     first, second = (Scales([patches(w), patches(w // 2)]) for _ in range(2))
-    of_generator, of_discriminators = adam(downs, ups, encoder, mean, log_variance), adam(first, second)
+    of_generator = adam(downs, ups, encoder, mean, log_variance)
+    of_discriminators = adam(first, second)
     inputs = {rows: pinned((rows, latent), (1, latent), *[(1, 1, 32, 32)] * 3) for rows in (2, NEGATIVES + 3)}
 
     def generate(x, codes):
@@ -169,7 +177,8 @@ def paired(latent=8):
         pooled = encoder(target)
         posterior = mean(pooled), log_variance(pooled)
         images = generate(condition.expand(len(codes) + 1, -1, -1, -1), torch.cat([sample(*posterior, noise), codes]))
-        encoded, random = images[:1], images[1:3]
+        encoded = images[:1]
+        random = images[1:3]
         deceived = (
             first.deceive(encoded)
             + second.deceive(random)
@@ -186,7 +195,9 @@ def paired(latent=8):
 
 
 def unpaired(latent=8, content_updates=3):
-    w, c, both = width, 4 * width, (0, 1)
+    w = width
+    c = 4 * width
+    both = (0, 1)
 
     def conv(a, b, kernel, stride, pad):
         return nn.Conv2d(a, b, kernel, stride, pad, padding_mode="reflect" if pad else "zeros")
@@ -213,7 +224,8 @@ def unpaired(latent=8, content_updates=3):
     def double(b):
         return nn.Sequential(nn.ConvTranspose2d(2 * b, b, 3, 2, 1, 1), nn.GroupNorm(1, b), nn.ReLU())
 
-    shared_content, shared_generator = residual(c), residual(c)
+    shared_content = residual(c)
+    shared_generator = residual(c)
     contents = nn.ModuleList(
         nn.Sequential(
             conv(1, w, 7, 1, 3),
@@ -253,11 +265,10 @@ def unpaired(latent=8, content_updates=3):
 
     of_encoded, of_random = (nn.ModuleList(Scales(patches() for _ in range(3)) for _ in both) for _ in range(2))
     of_content = nn.Sequential(nn.Conv2d(c, c, 4), nn.LeakyReLU(), nn.Conv2d(c, 1, 1))
-    for_content, for_images = adam(of_content), adam(of_encoded, of_random)
-    for_translation, for_diversity = (
-        adam(contents, attributes, shared_generator, generators),
-        adam(contents, shared_generator, generators),
-    )
+    for_content = adam(of_content)
+    for_images = adam(of_encoded, of_random)
+    for_translation = adam(contents, attributes, shared_generator, generators)
+    for_diversity = adam(contents, shared_generator, generators)
     images_in = pinned(*[(1, 1, 32, 32)] * 2 * (content_updates + 1))
     codes_in = {rows: pinned((rows, latent)) for rows in (2, NEGATIVES + 3)}
 
@@ -280,7 +291,8 @@ def unpaired(latent=8, content_updates=3):
         return update(for_content, F.softplus(logits[:1]).mean() + F.softplus(-logits[1:]).mean(), clip=5)
 
     def step(contrasts):
-        images, (codes,) = upload(images_in), upload(codes_in[NEGATIVES + 3 if contrasts else 2])
+        images = upload(images_in)
+        (codes,) = upload(codes_in[NEGATIVES + 3 if contrasts else 2])
         for i in range(content_updates - 1):
             with torch.no_grad():
                 a, b = (content(d, images[4 + 2 * i + d]) for d in both)
@@ -353,12 +365,14 @@ class DropoutDiscriminator(nn.Module):
 
 def dropout(batch=64):
     """A DCGAN at its real width, which decides the size of the masks. DivCo trains the exported networks."""
-    generator, discriminator = DropoutGenerator(), DropoutDiscriminator()
+    generator = DropoutGenerator()
+    discriminator = DropoutDiscriminator()
     for name, network, shape in (("generator", generator, [100]), ("discriminator", discriminator, [1, 32, 32])):
         examples = (torch.randn(4, *shape), torch.eye(10)[:4])
         program = torch.export.export(network, examples, dynamic_shapes=[{0: torch.export.Dim.DYNAMIC}] * 2)
         torch.export.save(program, f"{os.environ['NULLGPU_LOG']}/{name}.pt2")
-    of_generator, of_discriminator = adam(generator), adam(discriminator)
+    of_generator = adam(generator)
+    of_discriminator = adam(discriminator)
     inputs = pinned((batch, 100), (batch, 10), (batch, 1, 32, 32))
 
     def step(_):

@@ -39,7 +39,8 @@ def prepare(paths, size, target):
         for path in paths:
             image = Image.open(path).convert("RGB")
             side = min(image.size)
-            left, top = (image.width - side) // 2, (image.height - side) // 2
+            left = (image.width - side) // 2
+            top = (image.height - side) // 2
             file.write(image.crop((left, top, left + side, top + side)).resize((size, size), Image.BICUBIC).tobytes())
 
 
@@ -71,6 +72,7 @@ if __name__ == "__main__":
     torch.set_num_threads(1)
     for line in sys.stdin:
         name, *arguments = json.loads(line)
-        began, used = time.perf_counter(), sum(os.times()[:4])
+        began = time.perf_counter()
+        used = sum(os.times()[:4])
         {"make": make, "first_pass": first_pass, "feed": feed, "run": run}[name](*arguments)
         print(json.dumps({"seconds": time.perf_counter() - began, "processor": sum(os.times()[:4]) - used}), flush=True)

@@ -13,7 +13,9 @@ import torch
 import torch.nn.functional as F
 from torch import nn
 
-SIZE, WIDTH, LEVELS = 256, 64, 8
+SIZE = 256
+WIDTH = 64
+LEVELS = 8
 
 
 class UNet(nn.Module):
@@ -38,7 +40,8 @@ class UNet(nn.Module):
 class Patches(nn.Module):
     def __init__(self):
         super().__init__()
-        self.whole, self.half_size = self.stack(WIDTH), self.stack(WIDTH // 2)
+        self.whole = self.stack(WIDTH)
+        self.half_size = self.stack(WIDTH // 2)
 
     @staticmethod
     def stack(width):
@@ -59,7 +62,8 @@ def step():
     inputs, targets = torch.rand(2, 1, 3, SIZE, SIZE)
     optimizer.zero_grad()
     images = generator(inputs)
-    fakes, reals = torch.cat([inputs, images], 1), torch.cat([inputs, targets], 1)
+    fakes = torch.cat([inputs, images], 1)
+    reals = torch.cat([inputs, targets], 1)
     discriminator.requires_grad_(False)
     loss = 10 * F.l1_loss(images, targets) + squares(discriminator(fakes), 1)
     discriminator.requires_grad_(True)
@@ -94,7 +98,8 @@ def peak_bytes():
 
 
 torch.set_num_threads(1)
-path, steps = os.path.join(sys.argv[1], "pix2pix.pt"), int(sys.argv[2])
+path = os.path.join(sys.argv[1], "pix2pix.pt")
+steps = int(sys.argv[2])
 generator, discriminator = networks = nn.ModuleList([UNet(), Patches()])
 optimizer = torch.optim.Adam(networks.parameters(), 2e-4, (0.5, 0.999), fused=True)
 figures = {"weights": sum(tensor.numel() for tensor in networks.parameters())}

@@ -77,7 +77,8 @@ class GraphTests(NullGpuTest):
                 training.adam.step()
 
         before = graphed.weights()
-        backward, update = torch.cuda.CUDAGraph(), torch.cuda.CUDAGraph()
+        backward = torch.cuda.CUDAGraph()
+        update = torch.cuda.CUDAGraph()
         with capture(backward):
             graphed.backward()
         with capture(update, pool=backward.pool()):
@@ -99,7 +100,8 @@ class GraphTests(NullGpuTest):
         self.assertEqual(0, marks[-1]["cudnn"] - marks[-2]["cudnn"])
 
     def test_a_graph_freezes_host_scalars_but_reads_pinned_memory_again(self):
-        scalar, pinned = torch.tensor(2.0), torch.ones(3).pin_memory()
+        scalar = torch.tensor(2.0)
+        pinned = torch.ones(3).pin_memory()
         graph = torch.cuda.CUDAGraph()
         with capture(graph):
             result = pinned.to("cuda", non_blocking=True) * scalar
@@ -110,7 +112,8 @@ class GraphTests(NullGpuTest):
 
     def test_a_replay_overwrites_memory_that_was_freed_and_used_again(self):
         target = torch.zeros(1 << 17, device="cuda")
-        address, graph = target.data_ptr(), torch.cuda.CUDAGraph()
+        address = target.data_ptr()
+        graph = torch.cuda.CUDAGraph()
         with capture(graph):
             target.fill_(7)
         del target
@@ -141,12 +144,14 @@ class FailedCaptureTests(NullGpuTest):
     def setUp(self):
         super().setUp()
         self.tensor = torch.ones(1, device="cuda")
-        self.stream, self.other = torch.cuda.Stream(), torch.cuda.Stream()
+        self.stream = torch.cuda.Stream()
+        self.other = torch.cuda.Stream()
         torch.cuda.synchronize()
 
     def end_of_capture(self, work):
         """Returns the code with which a capture of the work ends."""
-        handle, thread_local = ctypes.c_void_p(self.stream.cuda_stream), 1
+        handle = ctypes.c_void_p(self.stream.cuda_stream)
+        thread_local = 1
         with torch.cuda.stream(self.stream):
             self.assertEqual(0, null_gpu.cudaStreamBeginCapture(handle, thread_local))
             try:
@@ -192,7 +197,8 @@ class FailedCaptureTests(NullGpuTest):
 
 class OrderTests(NullGpuTest):
     def read_in_another_stream(self, waits):
-        written, other = torch.ones(100, device="cuda"), torch.cuda.Stream()
+        written = torch.ones(100, device="cuda")
+        other = torch.cuda.Stream()
         if waits:
             other.wait_stream(torch.cuda.current_stream())
         with torch.cuda.stream(other):

@@ -26,11 +26,17 @@ DEFAULTS = {"type": "adam", "lr": 2e-4, "beta1": 0.5, "beta2": 0.999, "epsilon":
 def philox(c0, c1, c2, c3, seed):
     """Returns the four words of Philox4x32-10 for each counter (Salmon et al., SC 2011)."""
     c0, c1, c2, c3 = (np.asarray(word, dtype=np.uint64) for word in np.broadcast_arrays(c0, c1, c2, c3))
-    k0, k1 = seed % 2**32, seed >> 32
+    k0 = seed % 2**32
+    k1 = seed >> 32
     for _ in range(10):
-        p0, p1 = c0 * 0xD2511F53, c2 * 0xCD9E8D57
-        c0, c1, c2, c3 = (p1 >> 32) ^ c1 ^ k0, p1 % 2**32, (p0 >> 32) ^ c3 ^ k1, p0 % 2**32
-        k0, k1 = (k0 + 0x9E3779B9) % 2**32, (k1 + 0xBB67AE85) % 2**32
+        p0 = c0 * 0xD2511F53
+        p1 = c2 * 0xCD9E8D57
+        c0 = (p1 >> 32) ^ c1 ^ k0
+        c1 = p1 % 2**32
+        c2 = (p0 >> 32) ^ c3 ^ k1
+        c3 = p0 % 2**32
+        k0 = (k0 + 0x9E3779B9) % 2**32
+        k1 = (k1 + 0xBB67AE85) % 2**32
     return np.stack([c0, c1, c2, c3], 1)
 
 
@@ -100,7 +106,10 @@ class Loop:
     """Trains the module itself. The shards run one after the other, each from the same buffers."""
 
     def __init__(self, step, steps, shards, seed=0):
-        self.step, self.steps, self.shards, self.seed = step, steps, shards, seed
+        self.step = step
+        self.steps = steps
+        self.shards = shards
+        self.seed = seed
         owners = [*reversed(type(step).__mro__), step]
         members = (member for owner in owners for member in vars(owner).items())
         marks = {name: one.divco_method for name, one in members if hasattr(one, "divco_method")}

@@ -188,7 +188,8 @@ def replace_content(target, source):
         for entry in target.iterdir():
             replace_content(entry, source / entry.name)
         return
-    before, content = target.stat(), source.read_bytes()
+    before = target.stat()
+    content = source.read_bytes()
     assert len(content) == before.st_size, f"the variants of {target} differ in length"
     if content != target.read_bytes():
         with target.open("r+b") as file:
@@ -524,7 +525,8 @@ class Python(Inputs, unittest.TestCase):
             return self.call({"trial": nest(MODES)}, **modules)
 
         torch.manual_seed(0)
-        generator, metric = Generator(), Distance()
+        generator = Generator()
+        metric = Distance()
         first = train(generator=generator, metrics={"mine": metric})
         self.assertEqual(train(generator=generator, metrics={"mine": metric}), first)
         metric.target += 1

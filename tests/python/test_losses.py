@@ -49,7 +49,8 @@ class Seeded(unittest.TestCase):
 class Losses(Seeded):
     def test_the_contrastive_loss_and_its_gradient_are_the_authors(self):
         golden = load_file(GOLDEN)
-        networks, labels = AuthorsNetworks(golden), golden["in.conditions"]
+        networks = AuthorsNetworks(golden)
+        labels = golden["in.conditions"]
         augmented, second = golden["in.latents"].split([48, 4])
         contrastive = losses.Contrastive(normalize=False)
         contrastive.augment = lambda _: augmented
@@ -116,7 +117,8 @@ class RecipeParts(Seeded):
         assert_close(sum(recipe.weights[name] * term for name, term in recipe.d(batch).items()), paper.d(batch))
 
     def test_a_pool_fills_and_then_swaps_half_of_the_images(self):
-        pool, swaps = ImagePool(5, (1, 1, 1)), 0
+        pool = ImagePool(5, (1, 1, 1))
+        swaps = 0
         batches = torch.arange(1.0, 601).view(-1, 3, 1, 1, 1)
         for new in batches[:2]:
             assert_close(pool(new), new)
@@ -131,7 +133,8 @@ class RecipeParts(Seeded):
         self.assertAlmostEqual(swaps, 300, delta=40)
 
     def test_warp_is_grid_sample(self):
-        images, grid = torch.randn(2, 3, 5, 7), 3 * torch.randn(2, 5, 7, 2)
+        images = torch.randn(2, 3, 5, 7)
+        grid = 3 * torch.randn(2, 5, 7, 2)
         x, y = (grid[:, None] + 1).unbind(-1)
         expected = F.grid_sample(images, grid, padding_mode="reflection", align_corners=True)
         assert_close(augmentation.warp(images, 3 * x, 2 * y), expected)
@@ -146,7 +149,8 @@ class RecipeParts(Seeded):
             self.assertAlmostEqual(float((changes < 1e-5).float().mean()), expected, delta=0.03)
 
     def test_the_probability_follows_the_signs_of_the_logits(self):
-        ada, found = augmentation.AdaptiveAugmentation(), []
+        ada = augmentation.AdaptiveAugmentation()
+        found = []
         for step, positive in enumerate([9] * 4 + [7] * 8):
             ada.observe(positive - 0.5 - torch.arange(10))
             ada.adapt(torch.tensor(float(step)))

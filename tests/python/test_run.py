@@ -39,7 +39,9 @@ class Network(nn.Module):
 class Generator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.embed, self.linear, self.norm = nn.Embedding(3, 5), nn.Linear(7 + 5, 3 * 16 * 16), nn.BatchNorm2d(3)
+        self.embed = nn.Embedding(3, 5)
+        self.linear = nn.Linear(7 + 5, 3 * 16 * 16)
+        self.norm = nn.BatchNorm2d(3)
 
     def forward(self, z, y):
         return self.norm(self.linear(torch.cat([z, self.embed(y)], 1)).view(-1, 3, 16, 16)).tanh()
@@ -48,7 +50,9 @@ class Generator(nn.Module):
 class Discriminator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.first, self.last, self.project = nn.Linear(3 * 16 * 16, 8), nn.Linear(8, 1), nn.Linear(3, 8)
+        self.first = nn.Linear(3 * 16 * 16, 8)
+        self.last = nn.Linear(8, 1)
+        self.project = nn.Linear(3, 8)
 
     def forward(self, x, y):
         hidden = self.first(x.flatten(1)).relu()
@@ -173,7 +177,8 @@ class ExampleInputs(InFolder):
 
     def test_modules_and_the_random_state_stay_as_they_are(self):
         generator = Generator().eval()
-        before, state = copy.deepcopy(generator.state_dict()), torch.get_rng_state()
+        before = copy.deepcopy(generator.state_dict())
+        state = torch.get_rng_state()
         self.fit(generator)
         torch.testing.assert_close(generator.state_dict(), before, rtol=0, atol=0)
         self.assertTrue(torch.equal(state, torch.get_rng_state()) and not generator.training)
@@ -292,7 +297,8 @@ class Tasks(InFolder):
             )
 
         write_images("photos", "cats", "dogs", "owls")
-        generator, discriminator = Generator(), Discriminator()
+        generator = Generator()
+        discriminator = Discriminator()
         first = run()
         sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
         self.assertEqual(list(sweep.trials()["state"]), ["succeeded"] * 2)
@@ -335,7 +341,8 @@ class Tasks(InFolder):
         np.testing.assert_allclose(np.asarray(PIL.Image.open(image)), expected, atol=1)
 
     def test_pairs_with_an_own_metric_as_the_goal(self):
-        generator, discriminator = translator(), nn.Sequential(nn.Conv2d(6, 1, 8, 8))
+        generator = translator()
+        discriminator = nn.Sequential(nn.Conv2d(6, 1, 8, 8))
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
                 write_images("pairs", "A", "B"),
@@ -460,7 +467,8 @@ class Cluster(InFolder):
             )
 
         write_images("photos", "cats", "dogs", "owls")
-        server, generator = os.environ["DIVCO_SERVER"], Generator()
+        server = os.environ["DIVCO_SERVER"]
+        generator = Generator()
         sweep = run(wait=False)
         self.assertEqual((run().id, sweep.state), (sweep.id, "succeeded"))
         self.assertEqual(len(sweep.extend(1).trials()), 2)

@@ -8,7 +8,8 @@ import zipfile
 PYPI_LIMIT = 100e6
 
 wheel = zipfile.ZipFile(sys.argv[1])
-size, names = os.path.getsize(wheel.filename), wheel.namelist()
+size = os.path.getsize(wheel.filename)
+names = wheel.namelist()
 print(
     f"{os.path.basename(wheel.filename)}: {size / 1e6:.1f} MB, "
     f"{sum(file.file_size for file in wheel.infolist()) / 1e6:.0f} MB unpacked"

@@ -114,7 +114,11 @@ internal sealed class JobRun(
             // The followers end first, because they need the records to leave the cluster.
             folder.End();
             await WaitUntilAsync(() => folder.Tasks.All(task => task.IsGone), CancellationToken.None);
-            await (_servers?.DisposeAsync() ?? default);
+            if (_servers is not null)
+            {
+                await _servers.DisposeAsync();
+            }
+
             folder.Delete();
             if (_localRecords is not null)
             {

@@ -257,7 +257,8 @@ internal sealed class TrialGrain(
         var before = State.Phase;
         var needsSweepDecision = false;
         _environment.Refresh();
-        for (var (round, shouldContinue) = (0, true); shouldContinue && round < MaxRounds; round++)
+        var shouldContinue = true;
+        for (var round = 0; shouldContinue && round < MaxRounds; round++)
         {
             var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
             var state = State;

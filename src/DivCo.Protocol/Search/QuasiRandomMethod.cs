@@ -19,7 +19,8 @@ internal sealed class QuasiRandomMethod : ISearchMethod
         var coordinates = new double[space.Dimensions.Count];
         var ratio = Ratio(space.Dimensions.Count);
         var shifts = new Draws(seed, 0, purpose);
-        for (var (j, power) = (0, 1.0); j < coordinates.Length; j++)
+        var power = 1.0;
+        for (var j = 0; j < coordinates.Length; j++)
         {
             power /= ratio;
             var u = shifts.Uniform(j) + ((index + 1) * power);
@@ -43,7 +44,14 @@ internal sealed class QuasiRandomMethod : ISearchMethod
                 power *= middle;
             }
 
-            (low, high) = power < middle + 1 ? (middle, high) : (low, middle);
+            if (power < middle + 1)
+            {
+                low = middle;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;

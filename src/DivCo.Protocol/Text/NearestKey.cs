@@ -40,7 +40,9 @@ public static partial class NearestKey
         // Judge only the words that differ. Otherwise, a long common word would hide that lambda_vgg has nothing to do with lambda_kl.
         while (typed.Length > 0 && known.Length > 0 && (typed[0] == known[0] || typed[^1] == known[^1]))
         {
-            (typed, known) = typed[0] == known[0] ? (typed[1..], known[1..]) : (typed[..^1], known[..^1]);
+            var rest = typed[0] == known[0] ? 1.. : ..^1;
+            typed = typed[rest];
+            known = known[rest];
         }
 
         var one = string.Concat(typed);

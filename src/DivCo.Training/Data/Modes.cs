@@ -35,7 +35,8 @@ public sealed class Modes : LabelledImages
         : base(DatasetName, channels, imageSize, sha256: "")
     {
         var training = Classes * ModesPerClass * ImagesPerMode;
-        (_first, Count) = split == Split.Train ? (0, training) : (training, training / 2);
+        _first = split == Split.Train ? 0 : training;
+        Count = split == Split.Train ? training : training / 2;
         _centres = new float[Classes * ModesPerClass * ImageLength];
         for (int i = 0; i < Classes * ModesPerClass; i++)
         {

@@ -63,7 +63,8 @@ class Exporter:
     """
 
     def __init__(self, modules: Mapping[str, nn.Module], inputs: Mapping[str, Any]):
-        self._modules, self._given = modules, inputs
+        self._modules = modules
+        self._given = inputs
         self._calls: dict[str, _Call] = {}
         for field, module in modules.items():
             if not isinstance(module, nn.Module):
@@ -101,7 +102,8 @@ class Exporter:
 
     def save(self, store: pathlib.Path, features: str | None) -> dict[str, str]:
         """Exports all modules into `store`, and returns the paths of their files by field. Call `fit` first."""
-        data, files = self._data, {}
+        data = self._data
+        files = {}
         examples = {
             "generated": data.images(),
             "real": -data.images(),
@@ -142,7 +144,8 @@ class Exporter:
 
         Shows the call, because the user didn't choose it.
         """
-        name, module = _name(field), self._modules[field]
+        name = _name(field)
+        module = self._modules[field]
         if name in self._given:
             calls = [_Call(tuple(_Input("given", tensor) for tensor in _parity._copied(tuple(self._given[name]))))]
         failures: list[tuple[_Call, Exception]] = []

@@ -29,7 +29,8 @@ SCALES = ((1, 1), (1, 1), (16, 2**20))
 # A backward pass that is written by hand rounds differently.
 # The second share is of the largest gradient in the network: it's for gradients
 # that are only rounding errors, such as that of a bias before batch norm.
-TOLERANCE, NOISE = 1e-3, 1e-5
+TOLERANCE = 1e-3
+NOISE = 1e-5
 
 OWN_BACKWARD = """Only the forward pass is saved, so express the gradient with detach():
     straight-through estimator:   f(x).detach() + (x - x.detach())
@@ -117,7 +118,8 @@ def explain_failure(network, arguments):
 
     PyTorch's own message speaks only of fake tensors.
     """
-    names, lines = {layer: name for name, layer in network.named_modules()}, {}
+    names = {layer: name for name, layer in network.named_modules()}
+    lines = {}
 
     def notice(function):
         if getattr(function, "__self__", None) is torch.Tensor.data:
@@ -220,7 +222,8 @@ def _record_arguments(network, arguments):
 
 def _compare_training(module, arguments, program):
     """Calls both versions several times. Returns the first Difference or None, and the module's own backward passes."""
-    unsaved, before = {}, {}
+    unsaved = {}
+    before = {}
 
     def notice(function):  # autograd's graph doesn't show these hooks
         if function is torch.Tensor.register_hook:
@@ -334,7 +337,8 @@ def _find_mismatch(expected, found, noise=0):
 
     floor = noise * max(map(size, expected.values()), default=0)
     for name in filter(found.__contains__, expected):
-        ours, theirs = expected[name].detach(), found[name].detach()
+        ours = expected[name].detach()
+        theirs = found[name].detach()
         if ours.shape != theirs.shape:
             return f"{name} has the shape {list(ours.shape)} in PyTorch, but {list(theirs.shape)} in the saved network"
         if (error := size(ours.float() - theirs.float())) > TOLERANCE * size(ours) + floor or bool(
@@ -355,7 +359,8 @@ def _own_backward_passes(module, outputs):
         yield "a backward hook"
     if any(weight._backward_hooks or weight._post_accumulate_grad_hooks for weight in module.parameters()):
         yield "a hook on a weight"
-    waiting, seen = [output.grad_fn for output in outputs], {None}
+    waiting = [output.grad_fn for output in outputs]
+    seen = {None}
     while waiting:
         if (node := waiting.pop()) not in seen:
             seen.add(node)
@@ -397,7 +402,8 @@ def _fill_zeros(module):
 
 
 def _take_gradient(tensor):
-    gradient, tensor.grad = tensor.grad, None
+    gradient = tensor.grad
+    tensor.grad = None
     return torch.zeros_like(tensor) if gradient is None else gradient
 
 
@@ -469,12 +475,15 @@ def _restored(module):
     try:
         shared = {}  # tensors that share memory still do so
         for tensor, (data, _) in tensors.items():
-            tensor.grad, tensor.data = None, copy.deepcopy(data, shared) if data.is_cpu else data.cpu()
+            tensor.grad = None
+            tensor.data = copy.deepcopy(data, shared) if data.is_cpu else data.cpu()
         with torch.random.fork_rng(devices=[]):
             yield
     finally:
         for tensor, (data, gradient) in tensors.items():
-            tensor.grad, tensor.data, tensor.grad = None, data, gradient
+            tensor.grad = None
+            tensor.data = data
+            tensor.grad = gradient
         for container, content in zip(containers, contents):
             container.clear()
             (container.update if isinstance(container, (dict, set)) else container.extend)(content)

@@ -11,7 +11,8 @@ from typing import Any
 from ._program import Json, Message, write_remark
 
 _MOST_ROWS = 20
-_TABLE_PAUSE, _PICTURE_PAUSE = 1, 5  # seconds between two updates
+_TABLE_PAUSE = 1  # seconds between two updates
+_PICTURE_PAUSE = 5
 _ENDED = ("stopped", "succeeded", "failed")
 
 
@@ -31,7 +32,8 @@ class Progress:
     def update(self, sweep: Json) -> None:
         if not self._is_drawn or "status" not in sweep:
             return
-        status, now = sweep["status"], time.monotonic()
+        status = sweep["status"]
+        now = time.monotonic()
         has_ended = read_state(status) in _ENDED
         if has_ended or now > self._table_at + _TABLE_PAUSE:
             self._table_at = now
@@ -68,7 +70,8 @@ class Progress:
 
 def render_table(sweep: Json) -> str:
     """Returns HTML with the state of a sweep, its running trials and its best ones."""
-    status, searched = sweep["status"], sorted(sweep["spec"]["parameters"])
+    status = sweep["status"]
+    searched = sorted(sweep["spec"]["parameters"])
     columns = [*_choose_parts(sweep), *_choose_losses(sweep)]
     rows = [
         _render_row(
@@ -77,7 +80,8 @@ def render_table(sweep: Json) -> str:
         )
     ]
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
-        parameters, metrics = read_parameters(trial), trial["metrics"]
+        parameters = read_parameters(trial)
+        metrics = trial["metrics"]
         values = [*map(parameters.get, searched), trial.get("value"), *map(metrics.get, columns)]
         remark = trial["waiting"] or trial["remark"] or trial.get("collapse", {}).get("reason") or trial["reason"]
         bar = f'<progress value="{trial["step"]:d}" max="{trial["steps"]:d}"></progress>'

@@ -48,7 +48,8 @@ def _takes(module, arguments, count):
         given = tree_map_only(
             torch.Tensor, lambda tensor: torch.zeros(count, *tensor.shape[1:], dtype=tensor.dtype), arguments
         )
-        was_disabled, log.disabled = log.disabled, True
+        was_disabled = log.disabled
+        log.disabled = True
         try:
             module(*given[0], **given[1])
             return True

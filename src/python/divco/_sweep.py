@@ -61,7 +61,9 @@ class Sweep:
 
     def _locate(self, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> None:
         self._folder = pathlib.Path(os.path.abspath(os.path.expanduser(sweep)))
-        self._server, self._devices, self._progress = server, devices, progress
+        self._server = server
+        self._devices = devices
+        self._progress = progress
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 

@@ -104,7 +104,8 @@ class Lpips(nn.Module):
         self.register_buffer("deviation", torch.tensor([0.458, 0.448, 0.450]).view(3, 1, 1))
 
     def forward(self, images):
-        x, maps = (images - self.mean) / self.deviation, []
+        x = (images - self.mean) / self.deviation
+        maps = []
         for position, layer in enumerate(self.layers):
             x = layer(x)
             if position - 1 in self.CONVOLUTIONS:
@@ -186,7 +187,8 @@ def read_published(name, file):
 
     Raises ValueError unless it's the file with which published values were computed.
     """
-    content, (expected, source) = pathlib.Path(file).read_bytes(), PUBLISHED[name]
+    content = pathlib.Path(file).read_bytes()
+    expected, source = PUBLISHED[name]
     if (found := hashlib.sha256(content).hexdigest()) != expected:
         raise ValueError(
             f"{file} isn't the {name} of published values: expected the SHA-256 {expected[:8]}..., "

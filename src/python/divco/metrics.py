@@ -36,7 +36,8 @@ def save_metric(metric: nn.Module, file: str | os.PathLike[str], /, **examples: 
 
 def _prepare(metric: nn.Module, examples: dict[str, Any]) -> tuple[nn.Module, dict[str, Any]]:
     """Checks that a module has the form of a metric. Returns the module to export, and the examples that it takes."""
-    name, parameters = type(metric).__name__, inspect.signature(metric.forward).parameters
+    name = type(metric).__name__
+    parameters = inspect.signature(metric.forward).parameters
     taken = [one.name for one in parameters.values() if one.name in INPUTS or one.default is one.empty] or list(
         parameters
     )
@@ -45,7 +46,8 @@ def _prepare(metric: nn.Module, examples: dict[str, Any]) -> tuple[nn.Module, di
     if missing := [one for one in taken if examples.get(one) is None]:
         raise ValueError(f"{name} takes {missing[0]}; pass an example, as in save_metric(..., {missing[0]}=...)")
 
-    module, inputs = _Evaluating(metric), {one: examples[one] for one in taken}
+    module = _Evaluating(metric)
+    inputs = {one: examples[one] for one in taken}
     values = _parity.try_out(module, ((inputs,), {}))
     if not isinstance(values, Tensor) or values.shape != tree_leaves(inputs)[0].shape[:1]:
         found = f"the shape {list(values.shape)}" if isinstance(values, Tensor) else f"a {type(values).__name__}"
@@ -98,8 +100,10 @@ class SSIM(nn.Module):
         def mean(images: Tensor) -> Tensor:
             return F.conv2d(images, self.window.expand(images.shape[1], 1, -1, -1), groups=images.shape[1])
 
-        x, y = (generated + 1) / 2, (real + 1) / 2
-        product, squares = mean(x) * mean(y), mean(x).square() + mean(y).square()
+        x = (generated + 1) / 2
+        y = (real + 1) / 2
+        product = mean(x) * mean(y)
+        squares = mean(x).square() + mean(y).square()
         luminance = (2 * product + 0.01**2) / (squares + 0.01**2)
         structure = (2 * (mean(x * y) - product) + 0.03**2) / (mean(x * x + y * y) - squares + 0.03**2)
         return (luminance * structure).flatten(1).mean(1)

@@ -180,7 +180,8 @@ class ModulatedUNet(nn.Module):
         """Returns images [rows, channels, H, W] in (-1, 1), for inputs [rows, input_channels, H, W] and latents [rows,
         latent_dim].
         """
-        x, skips = inputs, []
+        x = inputs
+        skips = []
         for layer in self.down:
             skips.append(x)
             x = functional.leaky_relu(layer(x), _SLOPE)
@@ -235,8 +236,10 @@ class _UpBlock(nn.Module):
     def __init__(self, inputs: int, outputs: int, size: tuple[int, int], classes: int):
         super().__init__()
         self.size = size
-        self.norm1, self.class1 = nn.BatchNorm2d(inputs, affine=False), _Modulation(classes, inputs)
-        self.norm2, self.class2 = nn.BatchNorm2d(outputs, affine=False), _Modulation(classes, outputs)
+        self.norm1 = nn.BatchNorm2d(inputs, affine=False)
+        self.class1 = _Modulation(classes, inputs)
+        self.norm2 = nn.BatchNorm2d(outputs, affine=False)
+        self.class2 = _Modulation(classes, outputs)
         self.conv1 = nn.Conv2d(inputs, outputs, 3, padding=1, bias=False)
         self.conv2 = nn.Conv2d(outputs, outputs, 3, padding=1, bias=False)
         self.shortcut = nn.Conv2d(inputs, outputs, 1, bias=False)

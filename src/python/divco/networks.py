@@ -59,7 +59,8 @@ def _check_outputs(network, inputs, features):
 
 
 def _save(module, inputs, file, roles=None):
-    arguments, saved = (tuple(inputs), {}), io.BytesIO()
+    arguments = (tuple(inputs), {})
+    saved = io.BytesIO()
     with torch.inference_mode(False), torch.enable_grad():
         try:
             program, batches = _rows.export(module, arguments, saved, roles)
@@ -88,7 +89,9 @@ def _returning_input_of(network, layer):
             f"features: {type(network).__name__} has no layer {layer!r}; "
             f"its last layers with weights are {', '.join(map(repr, last))}"
         )
-    forward, replaced, seen = network.forward, vars(network).get("forward"), []
+    forward = network.forward
+    replaced = vars(network).get("forward")
+    seen = []
 
     @functools.wraps(forward)
     def both(*inputs):

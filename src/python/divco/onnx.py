@@ -54,17 +54,16 @@ def export(folder, generator=None):
     """
     folder = pathlib.Path(folder)
     if (folder / GRAPH).exists():
-        networks, about = _own(folder, generator), {}
+        networks = _own(folder, generator)
+        about = {}
     elif generator is not None:
         raise ValueError(
             f"{folder} has no {GRAPH}, so it isn't from a trial with your own generator; leave out `generator`"
         )
     elif (folder / "generator.py").exists():
         facts = json.loads((folder / "model.json").read_text())
-        networks, about = (
-            _built_in(folder, facts),
-            {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])},
-        )
+        networks = _built_in(folder, facts)
+        about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
         if facts["attributes"]:
             about["attributes"] = json.dumps(facts["attributes"])
     else:
@@ -91,7 +90,9 @@ class _Call(torch.nn.Module):
 
     def __init__(self, network, call):
         super().__init__()
-        self.network, self.call, self.training = network, call, False
+        self.network = network
+        self.call = call
+        self.training = False
 
     def forward(self, *inputs):
         return self.call(self.network, *inputs)

@@ -123,7 +123,8 @@ def write_pack(
     parts = [] if inputs is None else [_Part("inputs", "input_", input_range, input_label_map, channels_last)]
     parts.append(_Part("images", "", range, label_map, channels_last))
     with PackFile(path) as pack:
-        sizes, labels = [], []
+        sizes = []
+        labels = []
         for number, (image, other) in enumerate(_zip(images, given)):
             sizes.append(_write_sample(pack, number, parts, [image] if inputs is None else [other, image]))
             if attributes is not None:
@@ -136,7 +137,8 @@ def write_pack(
         kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), None), "classes")
         if attributes is not None:
             vectors = [vector for vector, _ in collections.Counter(labels).most_common()]
-            names, meaning = vectors, _describe_vectors(vectors, names)
+            meaning = _describe_vectors(vectors, names)
+            names = vectors
         else:
             names = [] if kind == "pairs" else _list_names(kind, labels, names)
             meaning = {"names": names}
@@ -149,8 +151,11 @@ class _Part:
     """The images or the inputs of a pack. The first array decides the channels and the type of all."""
 
     def __init__(self, name, prefix, limits, labels, channels_last):
-        self.name, self.prefix, self.channels_last = name, prefix, channels_last
-        self.description, self.labels = {}, None
+        self.name = name
+        self.prefix = prefix
+        self.channels_last = channels_last
+        self.description = {}
+        self.labels = None
         if limits is not None and labels is not None:
             raise ValueError(f"a label map has no range; remove {prefix}range or {prefix}label_map")
         if limits is not None:
@@ -167,7 +172,8 @@ class _Part:
 
     def convert(self, number, image):
         """Returns an image as the pack stores it, [channels, height, width]."""
-        name, array = f"{self.name}[{number}]", np.asarray(image)
+        name = f"{self.name}[{number}]"
+        array = np.asarray(image)
         shape = list(array.shape)
         if array.ndim not in (2, 3):
             raise ValueError(f"{name} has shape {shape}; give [height, width] or [channels, height, width]")
@@ -229,7 +235,8 @@ def _zip(images, given):
 def _write_sample(pack, number, parts, images):
     """Writes a sample, and returns its height and width."""
     arrays = [part.convert(number, image) for part, image in zip(parts, images)]
-    first, last = list(arrays[0].shape[1:]), list(arrays[-1].shape[1:])
+    first = list(arrays[0].shape[1:])
+    last = list(arrays[-1].shape[1:])
     if first != last:
         raise ValueError(
             f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them, "

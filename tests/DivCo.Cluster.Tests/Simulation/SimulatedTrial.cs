@@ -106,11 +106,8 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         Waits = State is { Order: not null, Phase: TrialPhase.Queued } ? Waits + 1 : 0;
         LeaseExtension? extension = null;
         Lease? seen = null;
-        for (
-            var (round, shouldContinue) = (0, State.Order is not null);
-            shouldContinue && !IsOvertaken && round < MaxRounds;
-            round++
-        )
+        var shouldContinue = State.Order is not null;
+        for (var round = 0; shouldContinue && !IsOvertaken && round < MaxRounds; round++)
         {
             var found = ResumePoint.IsNeeded(State) ? ReadFolder() : null;
             if (found is not null && !Write(ResumePoint.Adopt(State, found, cluster.Now)))

@@ -8,7 +8,8 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-CLASSES, LATENTS = 4, 10
+CLASSES = 4
+LATENTS = 10
 
 
 class Generator(nn.Module):
@@ -43,7 +44,8 @@ class Discriminator(nn.Module):
             nn.Dropout(0.5),
             nn.Flatten(),
         )
-        self.source, self.classes = nn.Linear(8 * 8 * 8, 1), nn.Linear(8 * 8 * 8, CLASSES)
+        self.source = nn.Linear(8 * 8 * 8, 1)
+        self.classes = nn.Linear(8 * 8 * 8, CLASSES)
 
     def forward(self, images):
         x = self.down(images)

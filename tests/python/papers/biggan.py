@@ -8,7 +8,9 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-CLASSES, SHARED, CHUNK = 4, 6, 3
+CLASSES = 4
+SHARED = 6
+CHUNK = 3
 
 
 def conv(inputs, outputs, size=3):
@@ -28,12 +30,10 @@ class ConditionalNorm(nn.Module):
 class Attention(nn.Module):
     def __init__(self, channels):
         super().__init__()
-        self.query, self.key, self.value, self.out = (
-            conv(channels, 2, 1),
-            conv(channels, 2, 1),
-            conv(channels, 4, 1),
-            conv(4, channels, 1),
-        )
+        self.query = conv(channels, 2, 1)
+        self.key = conv(channels, 2, 1)
+        self.value = conv(channels, 4, 1)
+        self.out = conv(4, channels, 1)
         self.gamma = nn.Parameter(
             torch.tensor(0.5)
         )  # it starts at 0 in the paper, which would hide this layer from the test
@@ -48,11 +48,9 @@ class Up(nn.Module):
     def __init__(self, channels):
         super().__init__()
         self.norms = nn.ModuleList(ConditionalNorm(channels) for _ in range(2))
-        self.first, self.second, self.skip = (
-            conv(channels, channels),
-            conv(channels, channels),
-            conv(channels, channels, 1),
-        )
+        self.first = conv(channels, channels)
+        self.second = conv(channels, channels)
+        self.skip = conv(channels, channels, 1)
 
     def forward(self, x, y):
         h = self.first(F.interpolate(self.norms[0](x, y).relu(), scale_factor=2))
@@ -62,7 +60,9 @@ class Up(nn.Module):
 class Down(nn.Module):
     def __init__(self, inputs, outputs):
         super().__init__()
-        self.first, self.second, self.skip = conv(inputs, outputs), conv(outputs, outputs), conv(inputs, outputs, 1)
+        self.first = conv(inputs, outputs)
+        self.second = conv(outputs, outputs)
+        self.skip = conv(inputs, outputs, 1)
         self.activate = nn.ReLU() if inputs > 1 else nn.Identity()
 
     def forward(self, x):
@@ -72,8 +72,11 @@ class Down(nn.Module):
 class Generator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.shared, self.project = nn.Embedding(CLASSES, SHARED), spectral_norm(nn.Linear(CHUNK, 8 * 8 * 8))
-        self.low, self.attention, self.high = Up(8), Attention(8), Up(8)
+        self.shared = nn.Embedding(CLASSES, SHARED)
+        self.project = spectral_norm(nn.Linear(CHUNK, 8 * 8 * 8))
+        self.low = Up(8)
+        self.attention = Attention(8)
+        self.high = Up(8)
         self.last = nn.Sequential(nn.BatchNorm2d(8, eps=1e-4), nn.ReLU(), conv(8, 1), nn.Tanh())
 
     def forward(self, z, classes):
@@ -86,7 +89,8 @@ class Discriminator(nn.Module):
     def __init__(self):
         super().__init__()
         self.down = nn.Sequential(Down(1, 8), Attention(8), Down(8, 8), nn.ReLU())
-        self.linear, self.embedding = spectral_norm(nn.Linear(8, 1)), spectral_norm(nn.Embedding(CLASSES, 8))
+        self.linear = spectral_norm(nn.Linear(8, 1))
+        self.embedding = spectral_norm(nn.Embedding(CLASSES, 8))
 
     def forward(self, images, classes):
         h = self.down(images).sum((2, 3))

@@ -69,8 +69,10 @@ class Step(nn.Module):
 
     @divco.update("G", "F")
     def g(self, batch):
-        x, y = batch["a"], batch["b"]
-        fake_y, fake_x = self.G(x), self.F(y)
+        x = batch["a"]
+        y = batch["b"]
+        fake_y = self.G(x)
+        fake_x = self.F(y)
         return {
             "adv": cost(self.D_Y(fake_y), 1) + cost(self.D_X(fake_x), 1),
             "cycle": F.l1_loss(self.F(fake_y), x) + F.l1_loss(self.G(fake_x), y),
@@ -79,7 +81,8 @@ class Step(nn.Module):
 
     @divco.update("D_X", "D_Y")
     def d(self, batch):
-        x, y = batch["a"], batch["b"]
+        x = batch["a"]
+        y = batch["b"]
         on_real = cost(self.D_Y(y), 1) + cost(self.D_X(x), 1)
         on_fake = cost(self.D_Y(self.G(x).detach()), 0) + cost(self.D_X(self.F(y).detach()), 0)
         return (on_real + on_fake) / 2

@@ -12,14 +12,17 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-LATENTS, STAGE_WEIGHTS = 8, (1 / 4, 1)
+LATENTS = 8
+STAGE_WEIGHTS = (1 / 4, 1)
 
 
 class Spade(nn.Module):
     def __init__(self, channels):
         super().__init__()
-        self.norm, self.hidden = nn.BatchNorm2d(channels, affine=False), nn.Conv2d(1, 4, 3, padding=1)
-        self.gamma, self.beta = nn.Conv2d(4, channels, 3, padding=1), nn.Conv2d(4, channels, 3, padding=1)
+        self.norm = nn.BatchNorm2d(channels, affine=False)
+        self.hidden = nn.Conv2d(1, 4, 3, padding=1)
+        self.gamma = nn.Conv2d(4, channels, 3, padding=1)
+        self.beta = nn.Conv2d(4, channels, 3, padding=1)
 
     def forward(self, x, layout):
         hidden = self.hidden(F.interpolate(layout, x.shape[2:])).relu()
@@ -30,10 +33,8 @@ class Block(nn.Module):
     def __init__(self, inputs, outputs):
         super().__init__()
         self.norms = nn.ModuleList(Spade(channels) for channels in (inputs, outputs, inputs))
-        self.first, self.second = (
-            spectral_norm(nn.Conv2d(inputs, outputs, 3, padding=1)),
-            spectral_norm(nn.Conv2d(outputs, outputs, 3, padding=1)),
-        )
+        self.first = spectral_norm(nn.Conv2d(inputs, outputs, 3, padding=1))
+        self.second = spectral_norm(nn.Conv2d(outputs, outputs, 3, padding=1))
         self.skip = spectral_norm(nn.Conv2d(inputs, outputs, 1, bias=False))
 
     def forward(self, x, layout):
@@ -44,11 +45,9 @@ class Block(nn.Module):
 class Generator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.project, self.blocks, self.last = (
-            nn.Linear(LATENTS, 8 * 8 * 8),
-            nn.ModuleList([Block(8, 6), Block(6, 4)]),
-            nn.Conv2d(4, 1, 3, padding=1),
-        )
+        self.project = nn.Linear(LATENTS, 8 * 8 * 8)
+        self.blocks = nn.ModuleList([Block(8, 6), Block(6, 4)])
+        self.last = nn.Conv2d(4, 1, 3, padding=1)
 
     def forward(self, layout, z):
         x = self.project(z).view(-1, 8, 8, 8)

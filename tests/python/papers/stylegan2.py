@@ -7,7 +7,11 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-LATENTS, CLASSES, WIDTH, GROUP, GAMMA = 8, 4, 6, 4, 10
+LATENTS = 8
+CLASSES = 4
+WIDTH = 6
+GROUP = 4
+GAMMA = 10
 
 
 def activate(x):
@@ -28,10 +32,8 @@ class Equalised(nn.Module):
 
     def __init__(self, inputs, outputs, *kernel, bias=0.0):
         super().__init__()
-        self.weight, self.bias = (
-            nn.Parameter(torch.randn(outputs, inputs, *kernel)),
-            nn.Parameter(torch.full([outputs], bias)),
-        )
+        self.weight = nn.Parameter(torch.randn(outputs, inputs, *kernel))
+        self.bias = nn.Parameter(torch.full([outputs], bias))
 
     def forward(self, x):
         weight = self.weight / self.weight[0].numel() ** 0.5
@@ -47,14 +49,14 @@ class Modulated(nn.Module):
 
     def __init__(self, outputs, side, demodulates):
         super().__init__()
-        self.style, self.demodulates = Equalised(LATENTS, WIDTH, bias=1.0), demodulates
-        self.weight, self.bias = (
-            nn.Parameter(torch.randn(outputs, WIDTH, side, side)),
-            nn.Parameter(torch.zeros(outputs, 1, 1)),
-        )
+        self.style = Equalised(LATENTS, WIDTH, bias=1.0)
+        self.demodulates = demodulates
+        self.weight = nn.Parameter(torch.randn(outputs, WIDTH, side, side))
+        self.bias = nn.Parameter(torch.zeros(outputs, 1, 1))
 
     def forward(self, x, w):
-        rows, (outputs, _, side, _) = x.shape[0], self.weight.shape
+        rows = x.shape[0]
+        outputs, _, side, _ = self.weight.shape
         weight = self.weight * self.style(w)[:, None, :, None, None] / (WIDTH * side * side) ** 0.5
         if self.demodulates:
             weight = weight * (weight.square().sum((2, 3, 4), keepdim=True) + 1e-8).rsqrt()
@@ -65,7 +67,8 @@ class Modulated(nn.Module):
 class Block(nn.Module):
     def __init__(self):
         super().__init__()
-        self.convolution, self.to_image = Modulated(WIDTH, 3, True), Modulated(1, 1, False)
+        self.convolution = Modulated(WIDTH, 3, True)
+        self.to_image = Modulated(1, 1, False)
         self.strength = nn.Parameter(torch.tensor(0.5))  # the paper starts at 0, which would hide wrong noise
 
     def forward(self, x, w):
@@ -79,7 +82,8 @@ class Generator(nn.Module):
     def __init__(self):
         super().__init__()
         self.mapping = nn.ModuleList([Equalised(LATENTS + CLASSES, LATENTS), Equalised(LATENTS, LATENTS)])
-        self.constant, self.blocks = nn.Parameter(torch.randn(WIDTH, 4, 4)), nn.ModuleList(Block() for _ in range(4))
+        self.constant = nn.Parameter(torch.randn(WIDTH, 4, 4))
+        self.blocks = nn.ModuleList(Block() for _ in range(4))
         self.register_buffer("mean_style", torch.zeros(LATENTS))
 
     def forward(self, z, labels):
@@ -98,7 +102,8 @@ class Generator(nn.Module):
 class Discriminator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.first, self.last = Equalised(1, WIDTH, 1, 1), Equalised(WIDTH + 1, WIDTH, 3, 3)
+        self.first = Equalised(1, WIDTH, 1, 1)
+        self.last = Equalised(WIDTH + 1, WIDTH, 3, 3)
         self.blocks = nn.ModuleList(
             nn.ModuleList([Equalised(WIDTH, WIDTH, 3, 3), Equalised(WIDTH, WIDTH, 1, 1)]) for _ in range(3)
         )

@@ -37,7 +37,8 @@ class Step(nn.Module):
 
     @divco.update("D")
     def critic(self, batch):
-        real, labels = batch["image"], torch.eye(CLASSES)[batch["label"]]
+        real = batch["image"]
+        labels = torch.eye(CLASSES)[batch["label"]]
         fake = self.G(torch.randn(len(real), LATENTS), labels).detach()
         epsilon = torch.rand(len(real), 1, 1, 1)
         mixed = (epsilon * real + (1 - epsilon) * fake).requires_grad_()

@@ -49,7 +49,14 @@ internal sealed class AccessGate(
 
         using (lease)
         {
-            await (caller.Token is null ? next(call) : PassWhileAuthorized(call, caller.Token, next));
+            if (caller.Token is { } token)
+            {
+                await PassWhileAuthorized(call, token, next);
+            }
+            else
+            {
+                await next(call);
+            }
         }
     }
 

@@ -62,8 +62,10 @@ def warp(images, x, y):
         index = _reflect(row.long(), height) * width + _reflect(column.long(), width)
         return images.flatten(2).gather(2, index.flatten(2).expand(-1, channels, -1)).view_as(images)
 
-    left, top = x.floor(), y.floor()
-    across, down = x - left, y - top
+    left = x.floor()
+    top = y.floor()
+    across = x - left
+    down = y - top
     upper = (1 - across) * read(left, top) + across * read(left + 1, top)
     lower = (1 - across) * read(left, top + 1) + across * read(left + 1, top + 1)
     return (1 - down) * upper + down * lower
@@ -130,7 +132,8 @@ def _recolour(images, draw):
 
 
 def _rotate(x, y, angle):
-    cos, sin = angle.cos(), angle.sin()
+    cos = angle.cos()
+    sin = angle.sin()
     return cos * x - sin * y, sin * x + cos * y
 
 

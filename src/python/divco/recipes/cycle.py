@@ -79,7 +79,8 @@ class Cycle(nn.Module):
 
     def generator_terms(self, batch, source, target):
         images = batch[source]
-        G, D = self.G[target], self.D[target]
+        G = self.G[target]
+        D = self.D[target]
         fake = self.translate(images, target)
         terms = {
             "adv": self.adversarial.generator(logits_of(D(fake))),

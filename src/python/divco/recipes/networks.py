@@ -181,7 +181,8 @@ class _Equalised(nn.Module):
         self.gain = rate / math.sqrt(inputs * math.prod(kernel))
 
     def forward(self, x):
-        weight, bias = self.weight * self.gain, self.bias * self.rate
+        weight = self.weight * self.gain
+        bias = self.bias * self.rate
         if weight.dim() == 2:
             return F.linear(x, weight, bias)
         return F.conv2d(x, weight, bias, padding=weight.shape[2] // 2)

@@ -22,19 +22,21 @@ def ssim(first, second):
     weights = torch.tensor(
         [[math.exp(-(i * i + j * j) / 4.5) for j in range(-5, 6)] for i in range(-5, 6)], dtype=torch.float64
     )
-    weights, c1, c2, values = weights / weights.sum(), 2.55**2, 7.65**2, []
+    weights = weights / weights.sum()
+    c1 = 2.55**2
+    c2 = 7.65**2
+    values = []
     for x, y in zip(
         *(
             ((image.double() + 1) * 127.5).unfold(1, 11, 1).unfold(2, 11, 1).reshape(-1, 11, 11)
             for image in (first, second)
         )
     ):
-        mx, my = (weights * x).sum(), (weights * y).sum()
-        vx, vy, both = (
-            (weights * (x - mx) ** 2).sum(),
-            (weights * (y - my) ** 2).sum(),
-            (weights * (x - mx) * (y - my)).sum(),
-        )
+        mx = (weights * x).sum()
+        my = (weights * y).sum()
+        vx = (weights * (x - mx) ** 2).sum()
+        vy = (weights * (y - my) ** 2).sum()
+        both = (weights * (x - mx) * (y - my)).sum()
         values.append((2 * mx * my + c1) * (2 * both + c2) / ((mx * mx + my * my + c1) * (vx + vy + c2)))
     return float(sum(values) / len(values))
 
@@ -55,7 +57,9 @@ class Of(nn.Module):
 
 
 def all_operators(x, y):
-    x, y, signs = x.sigmoid(), y.sigmoid(), torch.ones_like(x[:, 0])
+    x = x.sigmoid()
+    y = y.sigmoid()
+    signs = torch.ones_like(x[:, 0])
     maps = [
         loss(x, y, reduction="none")
         for loss in (

@@ -17,7 +17,8 @@ class Call(nn.Module):
 
     def __init__(self, function, *modules):
         super().__init__()
-        self.function, self.parts = function, nn.ModuleList(modules)
+        self.function = function
+        self.parts = nn.ModuleList(modules)
 
     def forward(self, x):
         return self.function(x, *self.parts)
@@ -41,7 +42,8 @@ class Mixed(nn.Module):
     def __init__(self):
         super().__init__()
         self.attention = nn.TransformerEncoderLayer(16, 2, 8, 0.0, batch_first=True)
-        self.lstm, self.gru = nn.LSTM(16, 4, batch_first=True), nn.GRU(4, 4, batch_first=True)
+        self.lstm = nn.LSTM(16, 4, batch_first=True)
+        self.gru = nn.GRU(4, 4, batch_first=True)
 
     def forward(self, x):
         x = torch.lerp(x, x.softmax(1), 0.5)
@@ -163,7 +165,8 @@ FUNCTIONS = dict(
 class Discriminator(nn.Module):
     def __init__(self, layer):
         super().__init__()
-        self.first, self.layer = nn.Conv2d(1, 8, 4, 4), layer
+        self.first = nn.Conv2d(1, 8, 4, 4)
+        self.layer = layer
         with torch.no_grad():
             self.last = nn.Linear(layer(torch.rand(2, 8, 8, 8))[0].numel() + 4, 1)
 

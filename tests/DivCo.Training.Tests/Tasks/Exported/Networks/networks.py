@@ -26,12 +26,10 @@ class Down(nn.Conv2d):
 class DcganGenerator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.layer1, self.layer2, self.layer3, self.layer4 = (
-            Up(14, 16, first=True),
-            Up(16, 8),
-            Up(8, 4),
-            Up(4, 1, norm=False),
-        )
+        self.layer1 = Up(14, 16, first=True)
+        self.layer2 = Up(16, 8)
+        self.layer3 = Up(8, 4)
+        self.layer4 = Up(4, 1, norm=False)
 
     def forward(self, latents, labels):
         x = torch.cat([latents, labels], 1).view(latents.shape[0], -1, 1, 1)
@@ -43,12 +41,10 @@ class DcganGenerator(nn.Module):
 class DcganDiscriminator(nn.Module):
     def __init__(self):
         super().__init__()
-        self.layer1, self.layer2, self.layer3, self.layer4 = (
-            Down(5, 4, norm=False),
-            Down(4, 8),
-            Down(8, 16),
-            nn.Conv2d(16, 1, 4),
-        )
+        self.layer1 = Down(5, 4, norm=False)
+        self.layer2 = Down(4, 8)
+        self.layer3 = Down(8, 16)
+        self.layer4 = nn.Conv2d(16, 1, 4)
 
     def forward(self, images, labels):
         x = torch.cat([images, labels[:, :, None, None].expand(-1, -1, *images.shape[2:])], 1)
@@ -69,11 +65,9 @@ class Attention(nn.Module):
 
     def __init__(self, channels):
         super().__init__()
-        self.query, self.key, self.value = (
-            nn.Conv2d(channels, 2, 1),
-            nn.Conv2d(channels, 2, 1),
-            nn.Conv2d(channels, channels, 1),
-        )
+        self.query = nn.Conv2d(channels, 2, 1)
+        self.key = nn.Conv2d(channels, 2, 1)
+        self.value = nn.Conv2d(channels, channels, 1)
         self.gamma = nn.Parameter(torch.full([1], 0.5))
 
     def forward(self, x):
@@ -127,7 +121,8 @@ class Discriminator(nn.Module):
             nn.LeakyReLU(0.2),
             nn.AvgPool2d(2),
         )
-        self.judge, self.embed = spectral_norm(nn.Linear(128, 1)), nn.Linear(4, 128, bias=False)
+        self.judge = spectral_norm(nn.Linear(128, 1))
+        self.embed = nn.Linear(4, 128, bias=False)
 
     def forward(self, images, labels):
         x = self.trunk(images)
@@ -139,12 +134,11 @@ class Translator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.down, self.inner = nn.Conv2d(4, 4, 4, 2, 1), nn.Conv2d(4, 8, 4, 2, 1)
-        self.up, self.out, self.norm = (
-            nn.ConvTranspose2d(8, 4, 4, 2, 1),
-            nn.ConvTranspose2d(8, 1, 4, 2, 1),
-            nn.BatchNorm2d(8),
-        )
+        self.down = nn.Conv2d(4, 4, 4, 2, 1)
+        self.inner = nn.Conv2d(4, 8, 4, 2, 1)
+        self.up = nn.ConvTranspose2d(8, 4, 4, 2, 1)
+        self.out = nn.ConvTranspose2d(8, 1, 4, 2, 1)
+        self.norm = nn.BatchNorm2d(8)
 
     def forward(self, inputs, latents):
         x = torch.cat([inputs, latents[:, :, None, None].expand(-1, -1, *inputs.shape[2:])], 1)
@@ -195,11 +189,9 @@ class NoisyGenerator(Generator):
 
 
 torch.manual_seed(1)
-latents, labels, images = (
-    torch.linspace(-1, 1, 40).view(4, 10),
-    torch.eye(4),
-    torch.linspace(-1, 1, 4096).view(4, 1, 32, 32),
-)
+latents = torch.linspace(-1, 1, 40).view(4, 10)
+labels = torch.eye(4)
+images = torch.linspace(-1, 1, 4096).view(4, 1, 32, 32)
 generator = Generator()
 write(DcganGenerator(), (latents, labels), "dcgan-generator.pt2")
 write(DcganDiscriminator(), (images, labels), "dcgan-discriminator.pt2")

@@ -38,7 +38,8 @@ NOISES = dict(
 class Generator(nn.Module):
     def __init__(self, noise):
         super().__init__()
-        self.noise, self.linear = noise, nn.Linear(14, 1)
+        self.noise = noise
+        self.linear = nn.Linear(14, 1)
 
     def forward(self, latents, labels):
         zeros = 0 * self.linear(torch.cat([latents, labels], 1)).view(-1, 1, 1, 1).repeat(1, 1, 32, 32)

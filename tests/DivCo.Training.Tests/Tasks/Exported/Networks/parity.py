@@ -25,7 +25,8 @@ class Layer(nn.Module):
 
     def __init__(self, function, **attributes):
         super().__init__()
-        self.function, self.linear = function, nn.Linear(16, 16)
+        self.function = function
+        self.linear = nn.Linear(16, 16)
         for name, value in attributes.items():
             if type(value) is torch.Tensor:
                 self.register_buffer(name, value)
@@ -254,7 +255,8 @@ for name in sys.argv[1:] or LAYERS:
     torch.manual_seed(0)
     network = Generator(LAYERS[name]()).eval()
     network.net[0].double().bias.grad = torch.ones(16, dtype=torch.float64)
-    before, report = describe(network), dict(error="")
+    before = describe(network)
+    report = dict(error="")
     with warnings.catch_warnings(record=True) as caught, torch.no_grad():  # the caller's mode must not matter
         warnings.simplefilter("always")
         try:

@@ -64,7 +64,8 @@ class ConditionalNorm(nn.Module):
 
     def __init__(self, channels):
         super().__init__()
-        self.norm, self.embed = nn.BatchNorm2d(channels, affine=False), nn.Embedding(4, 2 * channels)
+        self.norm = nn.BatchNorm2d(channels, affine=False)
+        self.embed = nn.Embedding(4, 2 * channels)
 
     def forward(self, x, numbers):
         scale, shift = self.embed(numbers)[:, :, None, None].chunk(2, 1)
@@ -74,12 +75,11 @@ class ConditionalNorm(nn.Module):
 class UpBlock(nn.Module):
     def __init__(self, inputs, outputs):
         super().__init__()
-        self.norm1, self.norm2 = ConditionalNorm(inputs), ConditionalNorm(outputs)
-        self.conv1, self.conv2, self.skip = (
-            nn.Conv2d(inputs, outputs, 3, 1, 1),
-            nn.Conv2d(outputs, outputs, 3, 1, 1),
-            nn.Conv2d(inputs, outputs, 1),
-        )
+        self.norm1 = ConditionalNorm(inputs)
+        self.norm2 = ConditionalNorm(outputs)
+        self.conv1 = nn.Conv2d(inputs, outputs, 3, 1, 1)
+        self.conv2 = nn.Conv2d(outputs, outputs, 3, 1, 1)
+        self.skip = nn.Conv2d(inputs, outputs, 1)
 
     def forward(self, x, numbers):
         y = self.conv1(F.interpolate(F.relu(self.norm1(x, numbers)), scale_factor=2))
@@ -91,8 +91,11 @@ class ResNetGenerator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.first, self.block1, self.block2 = nn.Linear(10, 8 * 64), UpBlock(8, 8), UpBlock(8, 4)
-        self.norm, self.last = nn.BatchNorm2d(4), nn.Conv2d(4, 1, 3, 1, 1)
+        self.first = nn.Linear(10, 8 * 64)
+        self.block1 = UpBlock(8, 8)
+        self.block2 = UpBlock(8, 4)
+        self.norm = nn.BatchNorm2d(4)
+        self.last = nn.Conv2d(4, 1, 3, 1, 1)
 
     def forward(self, latents, numbers):
         x = self.block2(self.block1(self.first(latents).view(-1, 8, 8, 8), numbers), numbers)
@@ -104,9 +107,11 @@ class ProjectionDiscriminator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.conv1, self.conv2 = spectral_norm(nn.Conv2d(1, 8, 3, 1, 1)), spectral_norm(nn.Conv2d(8, 16, 3, 1, 1))
+        self.conv1 = spectral_norm(nn.Conv2d(1, 8, 3, 1, 1))
+        self.conv2 = spectral_norm(nn.Conv2d(8, 16, 3, 1, 1))
         self.skip = spectral_norm(nn.Conv2d(8, 16, 1))
-        self.last, self.embed = spectral_norm(nn.Linear(16, 1)), spectral_norm(nn.Embedding(4, 16))
+        self.last = spectral_norm(nn.Linear(16, 1))
+        self.embed = spectral_norm(nn.Embedding(4, 16))
 
     def forward(self, images, numbers):
         x = F.avg_pool2d(self.conv1(images), 4)
@@ -119,7 +124,8 @@ class ShuffleGenerator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.embed, self.first = nn.Embedding(4, 10), nn.Sequential(nn.Linear(10, 8 * 64), nn.BatchNorm1d(8 * 64))
+        self.embed = nn.Embedding(4, 10)
+        self.first = nn.Sequential(nn.Linear(10, 8 * 64), nn.BatchNorm1d(8 * 64))
         self.net = nn.Sequential(
             nn.BatchNorm2d(8),
             nn.Conv2d(8, 16, 3, 1, 1),
@@ -164,7 +170,8 @@ class Excitation(nn.Module):
 
     def __init__(self, channels):
         super().__init__()
-        self.mean, self.largest = nn.AdaptiveAvgPool2d(1), nn.AdaptiveMaxPool2d(1)
+        self.mean = nn.AdaptiveAvgPool2d(1)
+        self.largest = nn.AdaptiveMaxPool2d(1)
         self.net = nn.Sequential(nn.Conv2d(channels, 2, 1), nn.ReLU(), nn.Conv2d(2, channels, 1))
 
     def forward(self, x):
@@ -178,7 +185,8 @@ class PooledGenerator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.first, self.attention = nn.Linear(14, 8 * 64), Excitation(8)
+        self.first = nn.Linear(14, 8 * 64)
+        self.attention = Excitation(8)
         self.large = nn.Sequential(
             nn.Upsample(scale_factor=2),
             nn.Conv2d(8, 8, 3, 1, 1),
@@ -187,10 +195,10 @@ class PooledGenerator(nn.Module):
             nn.Upsample(scale_factor=2),
             nn.Conv2d(4, 4, 3, 1, 1),
         )
-        self.choice, self.last = (
-            nn.Sequential(nn.AdaptiveAvgPool2d(4), nn.Conv2d(8, 4, 4), nn.SiLU(), nn.Conv2d(4, 4, 1), nn.Sigmoid()),
-            nn.Conv2d(4, 1, 3, 1, 1),
+        self.choice = nn.Sequential(
+            nn.AdaptiveAvgPool2d(4), nn.Conv2d(8, 4, 4), nn.SiLU(), nn.Conv2d(4, 4, 1), nn.Sigmoid()
         )
+        self.last = nn.Conv2d(4, 1, 3, 1, 1)
 
     def forward(self, latents, numbers):
         labels = torch.zeros(numbers.shape[0], 4, device=numbers.device).scatter_(1, numbers.unsqueeze(1), 1)
@@ -225,7 +233,8 @@ class MapsGenerator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.latent, self.label = nn.ConvTranspose2d(10, 8, 4), nn.ConvTranspose2d(4, 8, 4)
+        self.latent = nn.ConvTranspose2d(10, 8, 4)
+        self.label = nn.ConvTranspose2d(4, 8, 4)
         self.net = nn.Sequential(
             nn.BatchNorm2d(16),
             nn.ReLU(True),
@@ -247,7 +256,8 @@ class MapsDiscriminator(nn.Module):
 
     def __init__(self):
         super().__init__()
-        self.image, self.label = nn.Conv2d(1, 4, 4, 2, 1), nn.Conv2d(4, 4, 4, 2, 1)
+        self.image = nn.Conv2d(1, 4, 4, 2, 1)
+        self.label = nn.Conv2d(4, 4, 4, 2, 1)
         self.net = nn.Sequential(
             nn.LeakyReLU(0.2),
             nn.Conv2d(8, 8, 4, 2, 1),
@@ -263,9 +273,12 @@ class MapsDiscriminator(nn.Module):
 
 
 def examples():
-    latents, numbers, labels = torch.linspace(-1, 1, 40).view(4, 10), torch.arange(4), torch.eye(4)
+    latents = torch.linspace(-1, 1, 40).view(4, 10)
+    numbers = torch.arange(4)
+    labels = torch.eye(4)
     images = torch.linspace(-1, 1, 4096).view(4, 1, 32, 32)
-    pixels, maps = labels[:, :, None, None], labels[:, :, None, None].expand(4, 4, 32, 32).contiguous()
+    pixels = labels[:, :, None, None]
+    maps = labels[:, :, None, None].expand(4, 4, 32, 32).contiguous()
     return (
         ("unet", UNet, (images,), Patches, (torch.cat([images, -images], 1),), "model.5"),
         ("resnet", ResNetGenerator, (latents, numbers), ProjectionDiscriminator, (images, numbers), "last"),
@@ -291,7 +304,8 @@ def save(network, inputs, file, features=None):
 def main(folder):
     for name, generator, given, discriminator, judged, layer in examples():
         torch.manual_seed(1)
-        generator, discriminator = generator(), discriminator()
+        generator = generator()
+        discriminator = discriminator()
         save(generator, given, f"{folder}/published-{name}-generator.pt2")
         save(discriminator, judged, f"{folder}/published-{name}-discriminator.pt2", features=layer)
         with torch.no_grad():

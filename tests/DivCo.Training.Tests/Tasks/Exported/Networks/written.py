@@ -30,8 +30,10 @@ class Idle(Generator):
         super().__init__()
         self.unused = nn.Linear(1, 1, bias=False)
         self.codes = nn.Embedding(3, 10)
-        self.rounded, self.blocked = nn.Parameter(torch.ones(1)), nn.Parameter(torch.ones(1))
-        self.gate, self.gated = nn.Parameter(torch.zeros(1)), nn.Parameter(torch.ones(1))
+        self.rounded = nn.Parameter(torch.ones(1))
+        self.blocked = nn.Parameter(torch.ones(1))
+        self.gate = nn.Parameter(torch.zeros(1))
+        self.gated = nn.Parameter(torch.ones(1))
         self.frozen = nn.Parameter(torch.ones(1), requires_grad=False)
 
     def forward(self, latents):
@@ -51,7 +53,9 @@ class Discriminator(nn.Module):
 
     def __init__(self, end):
         super().__init__()
-        self.judge, self.head, self.end = nn.Linear(32, 4), nn.Linear(32, 2, bias=False), end
+        self.judge = nn.Linear(32, 4)
+        self.head = nn.Linear(32, 2, bias=False)
+        self.end = end
 
     def forward(self, images):
         columns = images.view(-1, 32, 32).mean(1)
