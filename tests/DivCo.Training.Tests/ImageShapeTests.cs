@@ -52,7 +52,9 @@ public sealed class ImageShapeTests
     {
         var (config, data) = ShapedTrials.Create("pix2pix", 1024);
         var (_, picture) = Train(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
-        Assert.Equal(new SKSizeI((17 * 258) + 2, (10 * 258) + 2), picture);
+
+        // A row has the input, the target and 16 samples. The headings take 20 pixels.
+        Assert.Equal(new SKSizeI((18 * 258) + 2, 20 + (10 * 258) + 2), picture);
     }
 
     /// <summary>Leaves out the 160 samples of a checkpoint, which take minutes.</summary>
