@@ -76,10 +76,17 @@ public sealed partial record DeviceChoice
     /// Returns an error message for a text that isn't valid. A single number above 0 isn't valid, because it could mean one GPU or a number of
     /// devices.
     /// </summary>
-    public static string Explain(string text) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
-            ? $"{text} could be a GPU or a number of devices; write cuda:{number} for the GPU with this number, cuda:{string.Join(',', Enumerable.Range(0, Math.Min(number, 8)))} for {number} GPUs, or cpu:{number} for CPU threads"
-            : Allowed;
+    public static string Explain(string text)
+    {
+        if (!int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number))
+        {
+            return Allowed;
+        }
+
+        var gpus = Math.Min(number, 8);
+        var firstGpus = $"cuda:{string.Join(',', Enumerable.Range(0, gpus))} for {CountText.Format(gpus, "GPU")}";
+        return $"{text} could be a GPU or a number of devices; write cuda:{number} for the GPU with this number, {firstGpus}, or cpu:{number} for CPU threads";
+    }
 
     /// <summary>Parses the devices that a server may use: those that <see cref="Parse"/> accepts, and simulated ones.</summary>
     /// <returns>Null if the text isn't valid. <see cref="AllowedForServers"/> then explains the syntax.</returns>
