@@ -105,6 +105,14 @@ public sealed class FirstDayTests : IDisposable
     }
 
     [Fact]
+    public void Pairs_get_augmentation_and_the_hinge_loss_even_if_they_are_many()
+    {
+        var size = TrainingSize.Choose("paired", 50_000, 256, 1, hours: 1 / 6.0, onGpu: false);
+        var fields = TrainingRecipe.Choose("paired", size, hasFewImages: false).Losses.Select(line => line.Field);
+        Assert.Equal(["augment: true", "adversarial: hinge"], fields.TakeLast(2));
+    }
+
+    [Fact]
     public async Task Init_writes_a_sweep_file_beside_the_folder_and_never_over_another()
     {
         var photos = Photos.Write(Path.Combine(_folder, "My Photos"));

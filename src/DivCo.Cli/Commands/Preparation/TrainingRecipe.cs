@@ -37,8 +37,10 @@ internal sealed record TrainingRecipe(
     /// <param name="hasFewImages">See <see cref="HasFewImages"/>.</param>
     public static TrainingRecipe Choose(string task, TrainingSize size, bool hasFewImages)
     {
+        // Pairs gain from augmentation after a few epochs already.
+        var isAugmented = hasFewImages || task == Tasks.Paired;
         var augment = (
-            $"augment: {(hasFewImages ? "true" : "false")}",
+            $"augment: {(isAugmented ? "true" : "false")}",
             "keeps the discriminator from memorising few images"
         );
         var oneImage = ("extra_code: false", "true shows the discriminator two images for each condition");
@@ -66,7 +68,7 @@ internal sealed record TrainingRecipe(
             Tasks.Paired => new(
                 "modulated_unet",
                 Average,
-                [.. contrast, oneImage, augment],
+                [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
                 [rates, Vary("lambda_contra", 0.03, 1), Vary("tau", 0.01, 0.1), radii]
             ),
             Tasks.Unpaired => new(

@@ -29,7 +29,7 @@ internal interface IGenerator
     );
 }
 
-/// <summary>A discriminator that sees each image with its condition: the task's own, or one exported from PyTorch.</summary>
+/// <summary>A discriminator that gets each image with its condition: the task's own, or one exported from PyTorch.</summary>
 internal interface IDiscriminator
 {
     TensorLayout Parameters { get; }
@@ -132,6 +132,6 @@ internal sealed class AlternatingNetworks
     /// <summary>Creates the built-in discriminator. Networks for pairs ignore the number of classes.</summary>
     public static IDiscriminator CreateDiscriminator(ModelConfig model, int classes) =>
         model.Architecture == NetworkArchitecture.ModulatedUNet
-            ? new PairDiscriminator(model)
+            ? new TargetDiscriminator(model)
             : new DcganDiscriminator(model, classes);
 }

@@ -5,22 +5,22 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tasks.Alternating;
 
 /// <summary>
-/// The discriminator of the <see cref="ModulatedUNet"/>. As in pix2pix (Isola et al., CVPR 2017), it rates patches of an image together with its
-/// input. Three convolutions halve the size, so a patch has 38 x 38 pixels. From 256 pixels on, there are four, and a patch has 78 x 78.
+/// The discriminator of the <see cref="ModulatedUNet"/>, which rates patches of an image. Three convolutions halve the size, so a patch has 38 x 38
+/// pixels. From 256 pixels on, there are four, and a patch has 78 x 78.
 /// </summary>
-internal sealed class PairDiscriminator : IDiscriminator
+/// <remarks>
+/// As in BicycleGAN (Zhu et al., NeurIPS 2017), it doesn't see the input, so only the L1 term ties an image to it. That gave more realistic images
+/// with the same error: see docs/defaults-compared.md.
+/// </remarks>
+internal sealed class TargetDiscriminator : IDiscriminator
 {
     private readonly int _halvings;
 
-    public PairDiscriminator(ModelConfig model)
+    public TargetDiscriminator(ModelConfig model)
     {
         _halvings = model.ImageSize.Shorter >= 256 ? 4 : 3;
         var layers = Enumerable.Range(1, _halvings).ToList();
-        long[] maps =
-        [
-            model.Channels + model.InputChannels,
-            .. layers.Select(layer => (long)model.Width << (layer - 1)),
-        ];
+        long[] maps = [model.Channels, .. layers.Select(layer => (long)model.Width << (layer - 1))];
         TrunkShape = model.ImageSize.Halve(_halvings).Shape(maps[^1]);
         Parameters = new([
             .. layers.SelectMany(layer => Convolution.Parameters(Layer(layer), maps[layer], maps[layer - 1], 4, 4)),
@@ -41,7 +41,7 @@ internal sealed class PairDiscriminator : IDiscriminator
         Tensor conditions
     )
     {
-        var trunk = cat([images, conditions], 1);
+        var trunk = images;
         for (var layer = 1; layer <= _halvings; layer++)
         {
             var halved = Layers.Convolve(parameters, Layer(layer), trunk, stride: 2);
