@@ -99,9 +99,13 @@ internal sealed class ExclusiveSweep(
         var ended = sweep.Status.State is State.Stopped or State.Failed;
         if (ended || (inexact && !sweep.HasEnded()))
         {
-            terminal.WriteInfo(
-                $"{id} {(ended ? $"was {Display.Format(sweep.Status.State)}" : "had not ended")}; resuming it"
-            );
+            var before = sweep.Status.State switch
+            {
+                State.Stopped => "was stopped",
+                State.Failed => "had failed",
+                _ => "had not ended",
+            };
+            terminal.WriteInfo($"{id} {before}; resuming it");
             await connection.Sweeps.ResumeAsync(new ResumeRequest { Id = id, Inexact = inexact }, connection.Deadline);
         }
     }

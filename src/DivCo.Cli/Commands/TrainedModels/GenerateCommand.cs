@@ -272,7 +272,7 @@ internal static class GenerateCommand
         var size = $"{generator.ImageSize.Width} x {generator.ImageSize.Height}";
         if (!scales)
         {
-            return $"translating {counted} at their own size, but the model was trained on {size}; to scale them as in training, use --size model";
+            return $"translating {counted} without scaling, but the model was trained on {size}; to scale as in training, use --size model";
         }
 
         return $"{DescribeScaling(config)} {counted} to {size}, as in training{(generator.TakesAnySize ? "" : "; the generator takes no other size")}";
