@@ -28,14 +28,17 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("cycle", Precision.Bf16)]
     [InlineData("own step", Precision.Float32)]
     [InlineData("projection", Precision.Bf16)]
+    [InlineData("modulated", Precision.Float32)]
     [InlineData("modulated", Precision.Bf16)]
     public void A_trial_has_the_losses_and_gradients_of_a_CPU(string trial, Precision precision)
     {
         var (config, data) = Trial(trial, dataShards: 1);
         config = config with { Precision = precision };
-        if (config.Unpaired is not null)
+
+        // The tiniest networks amplify rounding in each update: that of reflection padding, whose gradients a GPU adds in another order, and that of
+        // bf16. There, the U-Net's losses differ by 6 % after an update, and by 0.1 % without one.
+        if (config.Unpaired is not null || (trial, precision) is ("modulated", Precision.Bf16))
         {
-            // On a GPU, reflection padding adds up gradients in another order. These tiny networks amplify that a thousandfold in each step.
             config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };
         }
 
