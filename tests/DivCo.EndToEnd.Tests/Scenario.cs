@@ -17,6 +17,8 @@ namespace DivCo.EndToEnd.Tests;
 /// </summary>
 internal sealed class Scenario : IAsyncDisposable
 {
+    private const int ShownLines = 100;
+
     private readonly TemporaryFolder _folder = new();
     private readonly MarkedProcesses _processes = new();
     private readonly List<DivcoProcess> _started = [];
@@ -165,9 +167,12 @@ internal sealed class Scenario : IAsyncDisposable
     public ValueTask DisposeAsync()
     {
         _processes.KillAll();
-        if (TestContext.Current.TestState?.Result == TestResult.Failed)
+
+        // The test's result isn't known yet. xUnit shows this output only if the test fails.
+        foreach (var process in _started)
         {
-            _started.ForEach(process => TestContext.Current.TestOutputHelper?.WriteLine($"{process}"));
+            var lastLines = string.Join('\n', process.Errors.Lines.TakeLast(ShownLines));
+            TestContext.Current.TestOutputHelper?.WriteLine($"{process.Name} wrote to standard error:\n{lastLines}");
         }
 
         _servers.ForEach(server => server.Dispose());
