@@ -123,7 +123,8 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
                 checkpoint,
                 figures.Metrics,
                 figures.LeftOut,
-                run.Evaluation?.Test.PixelsSha256
+                run.Evaluation?.Test.PixelsSha256,
+                run.Checkpoints.Claim
             )
         );
 
@@ -134,7 +135,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
-            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, test?.PixelsSha256);
+            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, test?.PixelsSha256, run.Checkpoints.Claim);
         });
     }
 
@@ -186,8 +187,11 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     {
         try
         {
-            Directory.CreateDirectory(run.SamplesFolder);
-            AtomicFile.Write(path, file => file.Write(png));
+            run.Checkpoints.Claim.Write(path, pinned =>
+            {
+                Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
+                AtomicFile.Write(pinned, file => file.Write(png));
+            });
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
+using DivCo.Protocol;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using static DivCo.Cluster.Results.TensorBoardSummary.Types;
@@ -50,22 +51,25 @@ internal sealed class EventFile
         AddEvent(0, null, entry);
     }
 
-    public async Task Flush()
+    /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
+    public async Task Flush(SweepClaim? claim = null)
     {
         if (_records.Length == 0)
         {
             return;
         }
 
-        Directory.CreateDirectory(Path.GetDirectoryName(_path)!);
-        await using var file = new FileStream(_path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
-        file.Position = _begun ? file.Length : 0;
-        _records.WriteTo(file);
-        if (!_begun)
+        await claim.WriteAsync(_path, async pinned =>
         {
-            file.SetLength(file.Position);
-        }
-
+            Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
+            await using var file = new FileStream(pinned, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
+            file.Position = _begun ? file.Length : 0;
+            _records.WriteTo(file);
+            if (!_begun)
+            {
+                file.SetLength(file.Position);
+            }
+        });
         _begun = true;
         _records.Position = 0;
         _records.SetLength(0);

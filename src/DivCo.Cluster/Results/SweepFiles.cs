@@ -40,6 +40,8 @@ internal sealed class SweepFiles(
     /// <summary>Reason why the latest write failed, for users. Empty if it succeeded.</summary>
     public string Warning { get; private set; } = "";
 
+    private SweepClaim? Claim => getClaim?.Invoke();
+
     /// <summary>Reads the sweep as a server last wrote it to a folder.</summary>
     /// <exception cref="InvalidDataException">The file is missing, can't be read or is damaged. The message says which.</exception>
     public static Sweep Read(SweepFolder folder)
@@ -129,8 +131,8 @@ internal sealed class SweepFiles(
         {
             foreach (var trial in sweep.Status.Trials.Where(trial => !History(sweep, trial).IsUpToDate(trial)))
             {
-                RequireClaim();
-                await History(sweep, trial).Update(trial);
+                Claim?.Require(); // don't read the reports of another sweep
+                await History(sweep, trial).Update(trial, Claim);
             }
 
             Replace(folder.Summary, ResultsJson.WriteInParts(sweep).Append("\n"));
@@ -146,9 +148,8 @@ internal sealed class SweepFiles(
                 .Max();
             if (hasEnded || ended != _ended)
             {
-                RequireClaim();
-                await HistoryTable.Write(folder.History, sweep, index =>
-                    folder.Resolve(folder.GetTrial(index).Metrics)
+                await Claim.WriteAsync(folder.History, pinned =>
+                    HistoryTable.Write(pinned, sweep, index => folder.Resolve(folder.GetTrial(index).Metrics))
                 );
                 _ended = ended;
             }
@@ -186,18 +187,17 @@ internal sealed class SweepFiles(
     /// <summary>Writes a file part by part, so that the text of a large sweep is never in memory as a whole.</summary>
     private void Replace(string path, IEnumerable<string> parts)
     {
-        RequireClaim();
-        AtomicFile.Write(path, file =>
+        Claim.Write(path, pinned => AtomicFile.Write(pinned, WriteParts));
+
+        void WriteParts(FileStream file)
         {
             using var writer = new StreamWriter(file, bufferSize: 1 << 14, leaveOpen: true);
             foreach (var part in parts)
             {
                 writer.Write(part);
             }
-        });
+        }
     }
-
-    private void RequireClaim() => getClaim?.Invoke()?.Require();
 
     /// <summary>Returns what a sweep from a file lacks, although readers rely on it. Null if it lacks nothing.</summary>
     private static string? FindFault(Sweep sweep) =>

@@ -33,7 +33,8 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     public bool IsUpToDate(Trial trial) => _seen == trial.Revision;
 
     /// <summary>Exports what the trial reported since the last call.</summary>
-    public async Task Update(Trial trial)
+    /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
+    public async Task Update(Trial trial, SweepClaim? claim = null)
     {
         if (IsUpToDate(trial))
         {
@@ -56,8 +57,8 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             }
         }
 
-        await _scalars.Flush();
-        await AddPictures();
+        await _scalars.Flush(claim);
+        await AddPictures(claim);
         _seen = trial.Revision;
     }
 
@@ -138,19 +139,19 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     /// <summary>
     /// Exports new sample pictures. They get their own TensorBoard run, because TensorBoard reads only one file of each run at a time.
     /// </summary>
-    private async Task AddPictures()
+    private async Task AddPictures(SweepClaim? claim)
     {
         foreach (var (step, path) in ListPictures(_pictured))
         {
             _pictures ??= new EventFile(Path.Combine(events, "samples"));
             _pictures.AddPicture(step, File.GetLastWriteTimeUtc(path), await File.ReadAllBytesAsync(path));
             _pictured = step;
-            await _pictures.Flush(); // after a restart, all pictures are new
+            await _pictures.Flush(claim); // after a restart, all pictures are new
         }
 
         if (_pictures is not null)
         {
-            await _pictures.Flush(); // repeats a write that failed
+            await _pictures.Flush(claim); // repeats a write that failed
         }
     }
 

@@ -94,8 +94,10 @@ internal sealed class CheckpointCleanup(
         {
             foreach (var origin in state.FindUnusedSources(trials))
             {
-                getClaim()?.Require();
-                Deletion.Delete(new UnusedSource(Folder.Root, Folder.GetSource(origin)));
+                getClaim()
+                    .Write(Folder.Root, pinned =>
+                        Deletion.Delete(new UnusedSource(pinned, new SweepFolder(pinned).GetSource(origin)))
+                    );
             }
         });
 
@@ -145,15 +147,18 @@ internal sealed class CheckpointCleanup(
                 return true;
             }
 
-            var request = CreateRequest(state, dropped.Trial, entry, later) with
-            {
-                Files = [.. new DirectoryInfo(entry.Path).EnumerateFileSystemInfos().Select(file => file.Name)],
-            };
-            if (Deletion.Delete(request) is { IsAllowed: false } refusal)
-            {
-                log.LogInformation("{Path} stays, because {Reason}", entry.Path, refusal.Reason);
-            }
-
+            getClaim()
+                .Write(entry.Path, pinned =>
+                {
+                    var request = CreateRequest(state, dropped.Trial, entry with { Path = pinned }, later) with
+                    {
+                        Files = [.. new DirectoryInfo(pinned).EnumerateFileSystemInfos().Select(file => file.Name)],
+                    };
+                    if (Deletion.Delete(request) is { IsAllowed: false } refusal)
+                    {
+                        log.LogInformation("{Path} stays, because {Reason}", entry.Path, refusal.Reason);
+                    }
+                });
             return true;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

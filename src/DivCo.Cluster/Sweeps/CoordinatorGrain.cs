@@ -206,7 +206,8 @@ internal sealed class CoordinatorGrain(
         if (State.Spec is not null)
         {
             var folder = Folder;
-            await Task.Run(() => new DatasetPlaces(folder).Save(given));
+            var claim = _record.Claim;
+            await Task.Run(() => new DatasetPlaces(folder).Save(given, claim));
         }
     }
 

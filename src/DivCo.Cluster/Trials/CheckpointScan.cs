@@ -60,12 +60,15 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time, Sw
             .ListNames()
             .Where(name => state.IsReplaced(FoundCheckpoints.Locate(name).Epoch))
             .ToList();
-        if (replaced.Count == 0)
+        if (replaced.Count > 0)
         {
-            return;
+            claim.Write(folders.Root, pinned => MoveAside(new TrialFolders(pinned), state.FirstEpoch, replaced));
         }
+    }
 
-        var aside = folders.GetReplaced(state.FirstEpoch);
+    private static void MoveAside(TrialFolders folders, uint firstEpoch, List<string> replaced)
+    {
+        var aside = folders.GetReplaced(firstEpoch);
         if (!Directory.Exists(aside.Checkpoints))
         {
             Directory.CreateDirectory(aside.Root);

@@ -2,7 +2,7 @@ namespace DivCo.Protocol;
 
 /// <summary>
 /// The right to write into a sweep's folder. A sweep's record and its folder share a random identity, and the right lasts while the folder has it.
-/// A user may remove, rename or replace the folder at any time, so every writer checks its claim just before it writes.
+/// A user may remove, rename or replace the folder at any time, so writers use <see cref="ClaimedWrites"/>.
 /// </summary>
 /// <param name="Identity">The identity in the writer's record.</param>
 public sealed record SweepClaim(SweepFolder Folder, string Identity)

@@ -40,6 +40,8 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
 
     public string Root { get; } = Path.GetFullPath(root);
 
+    internal SweepClaim? Claim => claim;
+
     /// <summary>Returns the hardware class of the newest readable checkpoint in the last trial that has one. Null if a sweep has none.</summary>
     public static string? FindHardwareClass(SweepFolder sweep)
     {
@@ -113,11 +115,12 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         WrittenCheckpoint checkpoint,
         IReadOnlyDictionary<string, double> metrics,
         IReadOnlyDictionary<string, string> leftOut,
-        string? testSha256 = null
+        string? testSha256 = null,
+        SweepClaim? claim = null
     )
     {
         var figures = new CheckpointEvaluation(checkpoint.ManifestSha256, metrics, leftOut, testSha256);
-        WriteBeside(checkpoint, CheckpointEvaluation.FileName, figures);
+        WriteBeside(checkpoint, CheckpointEvaluation.FileName, figures, claim);
         return checkpoint with { Evaluation = figures };
     }
 
@@ -126,7 +129,8 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     public static WrittenCheckpoint AddSampleMetrics(
         WrittenCheckpoint checkpoint,
         IReadOnlyDictionary<string, double> metrics,
-        string? testSha256 = null
+        string? testSha256 = null,
+        SweepClaim? claim = null
     )
     {
         var samples = new CheckpointEvaluation(
@@ -135,7 +139,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             new Dictionary<string, string>(),
             testSha256
         );
-        WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples);
+        WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples, claim);
         return checkpoint with { Samples = samples };
     }
 
@@ -199,20 +203,20 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             return true;
         }
 
-        claim?.Require();
-        DurableFolder.Create(Root);
-        using var unfinished = UnfinishedFolder.Create(Root, name);
-        if (
-            !_keptFiles.All(file =>
-                DurableFiles.TryLink(Path.Combine(checkpoint, file), Path.Combine(unfinished.Path, file))
-            )
-        )
+        bool isLinked = false;
+        claim.Write(Root, pinned =>
         {
-            return false;
-        }
-
-        unfinished.TryPublish(PathOf(name));
-        return true;
+            DurableFolder.Create(pinned);
+            using var unfinished = UnfinishedFolder.Create(pinned, name);
+            isLinked = _keptFiles.All(file =>
+                DurableFiles.TryLink(Path.Combine(checkpoint, file), Path.Combine(unfinished.Path, file))
+            );
+            if (isLinked)
+            {
+                unfinished.TryPublish(Path.Combine(pinned, name));
+            }
+        });
+        return isLinked;
     }
 
     /// <summary>
@@ -228,9 +232,11 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
     {
         WrittenCheckpoint shared = Publish(found.Manifest.Step, own.Epoch, LinkFiles);
-        shared = found.Samples is { } samples ? AddSampleMetrics(shared, samples.Metrics, samples.TestSha256) : shared;
+        shared = found.Samples is { } samples
+            ? AddSampleMetrics(shared, samples.Metrics, samples.TestSha256, claim)
+            : shared;
         return found.Evaluation is { } figures
-            ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256)
+            ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256, claim)
             : shared;
 
         CheckpointManifest LinkFiles(string folder)
@@ -345,14 +351,19 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         }
     }
 
-    private static void WriteBeside(WrittenCheckpoint checkpoint, string name, CheckpointEvaluation results)
+    private static void WriteBeside(
+        WrittenCheckpoint checkpoint,
+        string name,
+        CheckpointEvaluation results,
+        SweepClaim? claim
+    )
     {
         string path = Path.Combine(checkpoint.Path, name);
         try
         {
-            AtomicFile.Write(path, file => file.Write(results.Encode()));
+            claim.Write(path, pinned => AtomicFile.Write(pinned, file => file.Write(results.Encode())));
         }
-        catch (IOException) when (!Directory.Exists(checkpoint.Path))
+        catch (IOException) when (!Directory.Exists(checkpoint.Path) && claim?.Check().IsOwn != false)
         {
             // The checkpoint was deleted in the meantime.
         }
@@ -373,19 +384,28 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         string final = Path.Combine(Root, name);
         try
         {
-            claim?.Require();
-            DurableFolder.Create(Root);
-            using var unfinished = UnfinishedFolder.Create(Root, name);
-            CheckpointManifest manifest = fill(unfinished.Path).WithContentHash();
-            CheckpointFile written = DurableFiles.Write(Path.Combine(unfinished.Path, ManifestFile), manifest.Encode());
-            claim?.Require(); // writing may have taken minutes
-            return unfinished.TryPublish(final)
-                ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
-                : Existing(final, manifest);
+            WrittenCheckpoint? published = null;
+            claim.Write(Root, pinned => published = PublishIn(pinned));
+            return published!;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw CheckpointException.CannotWrite(final, e);
+        }
+
+        WrittenCheckpoint PublishIn(string pinned)
+        {
+            DurableFolder.Create(pinned);
+            using var unfinished = UnfinishedFolder.Create(pinned, name);
+
+            // No other sweep has this random name, so the usual path is safe. Messages about damaged files need it.
+            string folder = PathOf(Path.GetFileName(unfinished.Path));
+            CheckpointManifest manifest = fill(folder).WithContentHash();
+            CheckpointFile written = DurableFiles.Write(Path.Combine(folder, ManifestFile), manifest.Encode());
+            claim?.Require(); // writing may have taken minutes
+            return unfinished.TryPublish(Path.Combine(pinned, name))
+                ? new WrittenCheckpoint(name, final, written.Sha256, manifest)
+                : Existing(final, manifest);
         }
     }
 

@@ -26,7 +26,7 @@ internal sealed class RecordCopy(SweepFolder folder, ILogger log)
     /// <summary>Reads the folder, and sets <see cref="Mark"/>.</summary>
     public FolderContent Open()
     {
-        (var content, _seen) = Look();
+        (var content, _seen) = Look(folder);
         var last = content.Doubt is null ? _decisions.ReadLast() : null;
         Mark = new FolderMark(content.Identity, last?.Writer, last?.Turn ?? 0);
         _canAppend = false;
@@ -47,7 +47,7 @@ internal sealed class RecordCopy(SweepFolder folder, ILogger log)
     {
         lock (_writing)
         {
-            var (content, version) = Look();
+            var (content, version) = Look(folder);
             return (version != _seen, content.Doubt);
         }
     }
@@ -74,51 +74,50 @@ internal sealed class RecordCopy(SweepFolder folder, ILogger log)
     {
         lock (_writing)
         {
-            var canAppend = _canAppend;
+            var appended = _canAppend ? line : null;
             _canAppend = false;
-            if (Look() is not ({ Doubt: null }, var version) || version != _seen)
-            {
-                throw new IOException($"{folder.Root} has changed");
-            }
-
-            WriteIdentity(state.Identity!);
-            try
-            {
-                if (canAppend && line is not null)
-                {
-                    _decisions.Append(line);
-                }
-                else
-                {
-                    Replace(last.CreateSnapshot(state));
-                }
-            }
-            finally
-            {
-                _seen = _seen with { Decisions = _decisions.ReadVersion() };
-            }
-
+            PinnedFolder.Use(folder.Root, root => WriteInto(new SweepFolder(root), last, appended, state));
             _canAppend = true;
         }
     }
 
-    private void Replace(IEnumerable<SweepBatch> snapshot)
+    private void WriteInto(SweepFolder pinned, SweepBatch last, byte[]? line, CoordinatorState state)
     {
-        if (_isDamaged)
+        if (Look(pinned) is not ({ Doubt: null }, var version) || version != _seen)
         {
-            _decisions.KeepDamaged();
-            _isDamaged = false;
+            throw new IOException($"{folder.Root} has changed");
         }
 
-        DecisionFile.WriteAll(folder.Decisions, snapshot);
-    }
-
-    private (FolderContent Content, FolderVersion Version) Look()
-    {
-        var content = folder.Inspect();
+        WriteIdentity(state.Identity!);
+        var decisions = new DecisionFile(pinned, log);
         try
         {
-            return (content, new FolderVersion(content.Identity, _decisions.ReadVersion()));
+            if (line is not null)
+            {
+                decisions.Append(line);
+                return;
+            }
+
+            if (_isDamaged)
+            {
+                decisions.KeepDamaged();
+                _isDamaged = false;
+            }
+
+            DecisionFile.WriteAll(pinned.Decisions, last.CreateSnapshot(state));
+        }
+        finally
+        {
+            _seen = _seen with { Decisions = decisions.ReadVersion() };
+        }
+    }
+
+    private (FolderContent Content, FolderVersion Version) Look(SweepFolder place)
+    {
+        var content = place.Inspect();
+        try
+        {
+            return (content, new FolderVersion(content.Identity, new DecisionFile(place, log).ReadVersion()));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -41,10 +41,13 @@ internal static class DatasetFile
 
     /// <summary>Writes a file completely or not at all.</summary>
     /// <exception cref="IOException">The file can't be written, or it exists and <paramref name="overwrite"/> is false.</exception>
-    public static void Write<T>(SweepFolder sweep, string path, T content, bool overwrite)
+    public static void Write<T>(SweepFolder sweep, string path, T content, bool overwrite, SweepClaim? claim)
     {
         sweep.Resolve(path);
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        AtomicFile.Write(path, JsonSerializer.Serialize(content, _json) + "\n", overwrite: overwrite);
+        claim.Write(path, pinned =>
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
+            AtomicFile.Write(pinned, JsonSerializer.Serialize(content, _json) + "\n", overwrite: overwrite);
+        });
     }
 }

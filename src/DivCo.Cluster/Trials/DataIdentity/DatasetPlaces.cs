@@ -55,7 +55,7 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
     }
 
     /// <summary>Saves the places that a user's spec gives for new or moved images.</summary>
-    public void Save(SweepSpec spec)
+    public void Save(SweepSpec spec, SweepClaim? claim = null)
     {
         var places = _places.ToList();
         var moved = FindMoved(spec);
@@ -75,7 +75,7 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
 
         if (!places.SequenceEqual(_places))
         {
-            DatasetFile.Write(sweepFolder, sweepFolder.DatasetPlaces, places, overwrite: true);
+            DatasetFile.Write(sweepFolder, sweepFolder.DatasetPlaces, places, overwrite: true, claim);
         }
     }
 

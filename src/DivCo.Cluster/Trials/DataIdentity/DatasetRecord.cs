@@ -138,8 +138,7 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
 
         try
         {
-            claim?.Require();
-            DatasetFile.Write(sweepFolder, file, mine, overwrite: false);
+            DatasetFile.Write(sweepFolder, file, mine, overwrite: false, claim);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

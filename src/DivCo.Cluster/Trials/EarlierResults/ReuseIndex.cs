@@ -103,10 +103,9 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
             List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
-            claim?.Require();
             if (found.TakesPictures)
             {
-                CopyPictures(order.Trial, from, to.Samples, found.Step);
+                claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
             }
 
             return new ReusedResults(

@@ -17,6 +17,6 @@ internal sealed class LoggedSweeps
         }
     }
 
-    /// <summary>Returns true if the sweep's folder is still the one that this process works on.</summary>
-    public bool MayWrite(string sweep) => _claims.TryGetValue(sweep, out var claim) && claim.Check().IsOwn;
+    /// <summary>Returns the claim with which this process works on a sweep. Null if it has none.</summary>
+    public SweepClaim? FindClaim(string sweep) => _claims.GetValueOrDefault(sweep);
 }

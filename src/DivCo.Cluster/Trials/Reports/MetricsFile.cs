@@ -13,7 +13,8 @@ namespace DivCo.Cluster.Trials;
 /// If a silo is cut off from the others, two silos may lead the same trial for a while. So before a grain lets workers train, it replaces the
 /// file with a copy and writes only to the copy. The outdated grain still writes to the old file, which no other process can open any more.
 /// </remarks>
-internal sealed class MetricsFile(string path)
+/// <param name="claim">The right to write into the sweep's folder. Null to open the file without a check.</param>
+internal sealed class MetricsFile(string path, SweepClaim? claim = null)
 {
     private const byte LineFeed = (byte)'\n';
     private const int BlockBytes = 1 << 16;
@@ -115,22 +116,7 @@ internal sealed class MetricsFile(string path)
             }
 
             Close();
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            AtomicFile.Write(path, copy =>
-            {
-                if (File.Exists(path))
-                {
-                    using var old = new FileStream(
-                        path,
-                        FileMode.Open,
-                        FileAccess.Read,
-                        FileShare.ReadWrite | FileShare.Delete
-                    );
-                    old.CopyTo(copy);
-                }
-
-                TruncateFile(copy.SafeFileHandle, step);
-            });
+            claim.Write(path, pinned => ReplaceWithCopy(pinned, step));
             _file = Open();
             _isOwn = true;
         });
@@ -140,6 +126,26 @@ internal sealed class MetricsFile(string path)
         _file?.Dispose();
         _file = null;
         _isOwn = false;
+    }
+
+    private static void ReplaceWithCopy(string path, int lastStep)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        AtomicFile.Write(path, copy =>
+        {
+            if (File.Exists(path))
+            {
+                using var old = new FileStream(
+                    path,
+                    FileMode.Open,
+                    FileAccess.Read,
+                    FileShare.ReadWrite | FileShare.Delete
+                );
+                old.CopyTo(copy);
+            }
+
+            TruncateFile(copy.SafeFileHandle, lastStep);
+        });
     }
 
     /// <summary>
@@ -175,8 +181,19 @@ internal sealed class MetricsFile(string path)
 
     private SafeFileHandle Open()
     {
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        var file = OpenHandle(path);
+        // An open file names its path in errors, so only create it through the pinned one.
+        claim.Write(path, pinned =>
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
+            OpenHandle(pinned, FileMode.OpenOrCreate).Dispose();
+        });
+        var file = OpenHandle(path, FileMode.Open);
+        if (claim?.Check() is { IsOwn: false } lost)
+        {
+            file.Dispose();
+            throw new IOException(lost.Reason);
+        }
+
         Remember(file);
         return file;
     }
@@ -192,8 +209,8 @@ internal sealed class MetricsFile(string path)
         }
     }
 
-    private static SafeFileHandle OpenHandle(string path) =>
-        File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+    private static SafeFileHandle OpenHandle(string path, FileMode mode) =>
+        File.OpenHandle(path, mode, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
 
     /// <summary>Returns the complete lines of a file, last line first, each with its position.</summary>
     internal static IEnumerable<(long Begin, byte[] Bytes)> ReadLinesBackwards(SafeFileHandle file)

@@ -52,7 +52,7 @@ internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps,
     {
         await foreach (var (trial, line) in _queue.Reader.ReadAllAsync())
         {
-            if (!sweeps.MayWrite(trial.Sweep))
+            if (sweeps.FindClaim(trial.Sweep) is not { } claim)
             {
                 continue;
             }
@@ -61,8 +61,11 @@ internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps,
             {
                 var folders = options.GetTrialFolders(trial);
                 var file = options.GetSweepFolder(trial.Sweep).Resolve(folders.GetLog(options.Name));
-                Directory.CreateDirectory(folders.Logs);
-                await File.AppendAllTextAsync(file, JsonSerializer.Serialize(line, StateJson.Options) + "\n");
+                await claim.WriteAsync(file, async pinned =>
+                {
+                    Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
+                    await File.AppendAllTextAsync(pinned, JsonSerializer.Serialize(line, StateJson.Options) + "\n");
+                });
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

@@ -6,7 +6,7 @@ namespace DivCo.Cluster.Trials;
 /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
 internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, SweepClaim? claim)
 {
-    private readonly MetricsFile _file = new(path);
+    private readonly MetricsFile _file = new(path, claim);
     private LatestMetrics _latest = new();
     private uint _truncatedFor;
 

@@ -1,0 +1,99 @@
+using DivCo.Cluster.Results;
+using DivCo.Cluster.Tests.Trials;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace DivCo.Cluster.Tests.Results;
+
+/// <summary>Real writers work on a sweep, while a user replaces its folder with another sweep and puts it back, again and again.</summary>
+public sealed class MovingFolderTests : IDisposable
+{
+    private const int Writes = 300;
+
+    private readonly TemporaryFolder _results = new();
+    private readonly SweepClaim _own;
+    private readonly SweepClaim _other;
+
+    public MovingFolderTests()
+    {
+        _own = CreateSweep("demo");
+        _other = CreateSweep("other");
+    }
+
+    [Fact]
+    public Task Result_files_stay_in_their_sweep() =>
+        WriteWhileMoving(_ =>
+        {
+            var files = new SweepFiles(
+                "demo",
+                _own.Folder,
+                mlflow: null,
+                TimeProvider.System,
+                NullLogger.Instance,
+                () => _own
+            );
+            files.Update(SweepFilesTests.Sweep, hasEnded: true);
+            return files.Flush();
+        });
+
+    [Fact]
+    public Task Metrics_stay_in_their_sweep() =>
+        WriteWhileMoving(async step =>
+        {
+            var metrics = await TrialMetrics.Open(
+                new TrialId("demo", 0),
+                _own.Folder.GetTrial(0).Metrics,
+                TimeProvider.System,
+                _own
+            );
+            await metrics.StartWith([MetricsLines.OfLosses(step, ("loss_g", 1))]);
+            metrics.Close();
+        });
+
+    [Fact]
+    public Task Checkpoints_stay_in_their_sweep() =>
+        WriteWhileMoving(step =>
+        {
+            var checkpoints = new CheckpointFolder(_own.Folder.GetTrial(step).Checkpoints, claim: _own);
+            var snapshot = new TrainingSnapshot(step, [new TensorRecord("weight", [1], new float[] { step })], []);
+            var facts = new CheckpointFacts("demo/0", "hash", 1, "cpu", new Dictionary<string, double>());
+            return Task.Run(() => checkpoints.Write(snapshot, facts));
+        });
+
+    public void Dispose() => _results.Dispose();
+
+    private async Task WriteWhileMoving(Func<int, Task> write)
+    {
+        await write(1);
+        var writing = Task.Run(async () =>
+        {
+            for (var step = 2; step <= Writes; step++)
+            {
+                var error = await Record.ExceptionAsync(() => write(step));
+                Assert.True(error is null or IOException or CheckpointException, $"{error}");
+            }
+        });
+
+        // A move fails if a writer has created the folder again.
+        while (!writing.IsCompleted)
+        {
+            Directory.Move(_own.Folder.Root, _results.File("aside"));
+            Directory.Move(_other.Folder.Root, _own.Folder.Root);
+            Directory.Move(_own.Folder.Root, _other.Folder.Root);
+            Directory.Move(_results.File("aside"), _own.Folder.Root);
+            await Task.Yield();
+        }
+
+        await writing;
+        Assert.Equal([_other.Folder.IdentityPath], Directory.GetFileSystemEntries(_other.Folder.Root));
+    }
+
+    private SweepClaim CreateSweep(string id)
+    {
+        var folder = new SweepFolder(Directory.CreateDirectory(_results.File(id)).FullName);
+        folder.WriteIdentity(id);
+        return new SweepClaim(folder, id);
+    }
+}
