@@ -314,8 +314,11 @@ public sealed partial class SlurmTests : IAsyncLifetime
     private async Task AssertExact(int steps)
     {
         WriteSweep(steps);
+
+        // A job uses AVX2, which all nodes have. Outside a job, divco run would use the best instructions of this processor.
         await _slurm.AsUser(
-            "env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING divco run sweep.yaml --workers 1 --devices cpu:1 --id tiny --results undisturbed"
+            "env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING DIVCO_CPU_INSTRUCTIONS=avx2 "
+                + "divco run sweep.yaml --workers 1 --devices cpu:1 --id tiny --results undisturbed"
         );
         Assert.Equal(ReadNewest("undisturbed"), ReadNewest("results"));
     }
