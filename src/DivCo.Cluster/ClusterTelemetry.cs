@@ -102,11 +102,11 @@ internal static class ClusterTelemetry
         "1 if the server can be used, 0 if not"
     );
 
-    private static volatile bool _areRecordsLost;
+    private static volatile Func<bool> _areRecordsLost = () => false;
 
     public static readonly ObservableGauge<int> RecordsLost = _meter.CreateObservableGauge(
         "divco.records.lost",
-        () => _areRecordsLost ? 1 : 0,
+        () => _areRecordsLost() ? 1 : 0,
         null,
         "1 if the server has found that the cluster's records are lost, 0 if not"
     );
@@ -169,8 +169,8 @@ internal static class ClusterTelemetry
 
     public static void SetReady(bool isReady) => _ready.Record(isReady ? 1 : 0);
 
-    /// <summary>Sets whether this server has found that the cluster's records are lost. If true, the alert DivcoRecordsLost fires.</summary>
-    public static void SetRecordsLost(bool areLost) => _areRecordsLost = areLost;
+    /// <summary>Sets the function that each scrape asks whether the cluster's records are lost. If so, the alert DivcoRecordsLost fires.</summary>
+    public static void ObserveRecordsLost(Func<bool> areLost) => _areRecordsLost = areLost;
 
     public static void CountTrialTransition(string state) =>
         _trialTransitions.Add(1, new KeyValuePair<string, object?>(State, state));

@@ -37,6 +37,9 @@ internal sealed class LostRecords(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
+        // A write may find the loss before this loop does, so the gauge reads the same source as the health check.
+        ClusterTelemetry.ObserveRecordsLost(() => records.Loss is not null);
+
         string? logged = null;
         using var timer = new PeriodicTimer(_period, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
@@ -54,7 +57,6 @@ internal sealed class LostRecords(
             }
 
             var loss = records.Loss;
-            ClusterTelemetry.SetRecordsLost(loss is not null);
             if (loss != logged)
             {
                 log.Log(
