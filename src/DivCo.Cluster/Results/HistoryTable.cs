@@ -13,8 +13,8 @@ internal static class HistoryTable
     /// <summary>Rows per row group: enough to compress well, few enough to fit in memory.</summary>
     private const int RowsOfGroup = 50_000;
 
-    /// <param name="metricsOf">Returns the path of a trial's metrics file, given the trial's index.</param>
-    public static async Task Write(string path, Sweep sweep, Func<int, string> metricsOf)
+    /// <summary>Reads the trials' metrics in a sweep's folder, and writes the table into the same folder.</summary>
+    public static async Task Write(SweepFolder folder, Sweep sweep)
     {
         var names = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
         DataField[] fields =
@@ -30,21 +30,24 @@ internal static class HistoryTable
             ),
             .. names.Select(name => new DataField<double?>(name)),
         ];
-        await AtomicFile.WriteAsync(path, async file =>
+        await AtomicFile.WriteAsync(folder.History, async file =>
         {
             await using var writer = await ParquetWriter.CreateAsync(new ParquetSchema(fields), file);
             var rows = sweep
                 .Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index)
                 .ToAsyncEnumerable()
-                .SelectMany(
-                    trial => new MetricsReader(metricsOf(trial), afterStep: 0).Read(default),
-                    (trial, line) => (trial, line)
-                );
+                .SelectMany(trial => ReadMetrics(folder, trial), (trial, line) => (trial, line));
             await foreach (var group in rows.Chunk(RowsOfGroup).DefaultIfEmpty([]))
             {
                 await WriteGroup(writer, fields, names, group);
             }
         });
+    }
+
+    private static IAsyncEnumerable<MetricsLine> ReadMetrics(SweepFolder folder, int trial)
+    {
+        var path = folder.Resolve(folder.GetTrial(trial).Metrics);
+        return new MetricsReader(path, afterStep: 0).Read(CancellationToken.None);
     }
 
     private static async Task WriteGroup(

@@ -148,9 +148,7 @@ internal sealed class SweepFiles(
                 .Max();
             if (hasEnded || ended != _ended)
             {
-                await Claim.WriteAsync(folder.History, pinned =>
-                    HistoryTable.Write(pinned, sweep, index => folder.Resolve(folder.GetTrial(index).Metrics))
-                );
+                await Claim.WriteAsync(folder.Root, pinned => HistoryTable.Write(new SweepFolder(pinned), sweep));
                 _ended = ended;
             }
 

@@ -2,8 +2,10 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using Microsoft.Extensions.Logging.Abstractions;
+using Parquet;
 
 namespace DivCo.Cluster.Tests.Results;
 
@@ -23,20 +25,33 @@ public sealed class MovingFolderTests : IDisposable
     }
 
     [Fact]
-    public Task Result_files_stay_in_their_sweep() =>
-        WriteWhileMoving(_ =>
+    public Task Result_files_stay_in_their_sweep() => WriteWhileMoving(_ => WriteResultFiles(SweepFilesTests.Sweep()));
+
+    [Fact]
+    public async Task The_history_keeps_its_rows_if_the_folder_moves_while_it_is_written()
+    {
+        const int Trials = 200;
+        var sweep = SweepFilesTests.Sweep();
+        var model = sweep.Status.Trials[0];
+        sweep.Status.Trials.Clear();
+        for (var index = 0; index < Trials; index++)
         {
-            var files = new SweepFiles(
-                "demo",
-                _own.Folder,
-                mlflow: null,
-                TimeProvider.System,
-                NullLogger.Instance,
-                () => _own
-            );
-            files.Update(SweepFilesTests.Sweep, hasEnded: true);
-            return files.Flush();
-        });
+            sweep.Status.Trials.Add(new Trial(model) { Id = $"demo/{index}" });
+            await new MetricsFile(_own.Folder.GetTrial(index).Metrics).Append(MetricsLines.OfLosses(10, ("loss_g", 1)));
+        }
+
+        var writing = WriteResultFiles(sweep);
+        SpinWait.SpinUntil(() => writing.IsCompleted || Directory.GetFiles(_own.Folder.Root, "*history*").Length > 0);
+        var moved = new SweepFolder(_results.File("aside"));
+        Directory.Move(_own.Folder.Root, moved.Root);
+        await writing;
+
+        await using var history = await ParquetReader.CreateAsync(
+            moved.History,
+            cancellationToken: TestContext.Current.CancellationToken
+        );
+        Assert.Equal(Trials, history.Metadata!.NumRows);
+    }
 
     [Fact]
     public Task Metrics_stay_in_their_sweep() =>
@@ -63,6 +78,15 @@ public sealed class MovingFolderTests : IDisposable
         });
 
     public void Dispose() => _results.Dispose();
+
+    private Task WriteResultFiles(Sweep sweep)
+    {
+        var files = new SweepFiles("demo", _own.Folder, mlflow: null, TimeProvider.System, NullLogger.Instance, () =>
+            _own
+        );
+        files.Update(() => sweep, hasEnded: true);
+        return files.Flush();
+    }
 
     private async Task WriteWhileMoving(Func<int, Task> write)
     {
