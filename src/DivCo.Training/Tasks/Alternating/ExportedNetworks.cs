@@ -160,8 +160,11 @@ internal sealed class ExportedEncoder(string file, ModelConfig model, ComputeDev
 
     /// <param name="images">[rows, C, H, W].</param>
     /// <returns>[rows, C, H, W].</returns>
-    public Tensor Features((FlatTensors? Parameters, FlatTensors? Buffers) state, Tensor images) =>
-        Network
-            .Call(state.Parameters!.Constants, new CallBuffers(state.Buffers, Result: null), images)[0]
-            .reshape([-1, .. FeatureShape]);
+    public Tensor Features((FlatTensors? Parameters, FlatTensors? Buffers) state, Tensor images)
+    {
+        // The weights of a frozen encoder are all buffers.
+        var parameters = state.Parameters?.Constants ?? new Dictionary<string, Tensor>();
+        var outputs = Network.Call(parameters, new CallBuffers(state.Buffers, Result: null), images);
+        return outputs[0].reshape([-1, .. FeatureShape]);
+    }
 }

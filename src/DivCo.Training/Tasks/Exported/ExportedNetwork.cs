@@ -100,12 +100,6 @@ internal sealed class ExportedNetwork
         _arguments = [.. specs.Select(spec => ArgumentOf(spec))];
         Parameters = new TensorLayout(parameters);
         Buffers = new TensorLayout(buffers);
-        if (parameters.Count == 0 && !IsMetric)
-        {
-            found.Add(
-                "none of its parameters requires gradients; call module.requires_grad_() before the export, even for an encoder, which is never trained"
-            );
-        }
 
         var first = specs.ToList().FindIndex(spec => spec.UserInput is not null);
         if (
@@ -375,8 +369,13 @@ internal sealed class ExportedNetwork
 
     private void CheckRole(NetworkFaults faults)
     {
-        var mayDrawNoise = !IsMetric && _prefix is "generator" or "discriminator";
-        if (!mayDrawNoise && RandomLayers.Any(layer => layer.IsNoise))
+        var isTrained = !IsMetric && _prefix is "generator" or "discriminator";
+        if (isTrained && Parameters.Tensors.Count == 0)
+        {
+            faults.Add("none of its parameters requires gradients; call module.requires_grad_() before the export");
+        }
+
+        if (!isTrained && RandomLayers.Any(layer => layer.IsNoise))
         {
             faults.Add("it draws noise, which only generators and discriminators may; remove the noise");
         }

@@ -287,6 +287,12 @@ public static class NetworkCheck
         }
 
         Tensor[] leaves = [.. parameters.Leaves.Values];
+        if (leaves.Length == 0)
+        {
+            CheckInputGradient(network, parameters, statistics, rows);
+            return;
+        }
+
         if (outputs[0].requires_grad)
         {
             autograd.backward(outputs[0].sum(), inputs: leaves);
@@ -298,6 +304,27 @@ public static class NetworkCheck
                 "no gradient reaches its parameters; export it without torch.no_grad() and detach()"
             );
         }
+    }
+
+    /// <summary>Checks a network without trained weights, such as a frozen encoder. The generator's gradient must pass through it.</summary>
+    private static void CheckInputGradient(
+        ExportedNetwork network,
+        FlatTensors parameters,
+        CallBuffers statistics,
+        int rows
+    )
+    {
+        var inputs = CreateInputs(network, rows);
+        var leaf = inputs[0].requires_grad_();
+        var output = network.Call(parameters.Leaves, statistics, [leaf.clone(), .. inputs[1..]])[0];
+        if (!output.requires_grad)
+        {
+            throw new ExportedNetworkException(
+                "no gradient reaches its input; export it without torch.no_grad() and detach()"
+            );
+        }
+
+        autograd.backward(output.sum(), inputs: [leaf]);
     }
 
     private static void CheckOutputs(ExportedNetwork network, Tensor[] outputs, int rows, bool checksValues)

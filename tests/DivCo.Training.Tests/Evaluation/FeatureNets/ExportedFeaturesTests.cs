@@ -8,6 +8,25 @@ namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
 public sealed class ExportedFeaturesTests
 {
+    [Fact]
+    public void A_frozen_network_gives_the_same_features()
+    {
+        using var folder = new TemporaryFolder();
+        using var usual = new ExportedFeatures(ExportedNetworks.PathOf("encoder.pt2"), 1, 32, ComputeDevice.Cpu);
+        using var frozen = new ExportedFeatures(
+            ExportedNetworks.Freeze("encoder.pt2", folder),
+            1,
+            32,
+            ComputeDevice.Cpu
+        );
+        using var scope = NewDisposeScope();
+        var images = TensorMemory.Float32(RandomRows.Of(4, 32 * 32, seed: 1).Values.Span, 4, 1, 32, 32);
+        Assert.Equal(
+            ComputeDevice.Read<float>(usual.Features(images)),
+            ComputeDevice.Read<float>(frozen.Features(images))
+        );
+    }
+
     // The encoder has batch norm, and was exported in training mode.
     [Fact]
     public void The_features_of_an_image_do_not_depend_on_other_images_or_earlier_calls()

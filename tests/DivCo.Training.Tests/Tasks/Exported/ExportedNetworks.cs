@@ -29,6 +29,14 @@ internal static class ExportedNetworks
     public static float[] Floats(string file) =>
         MemoryMarshal.Cast<byte, float>(File.ReadAllBytes(PathOf(file))).ToArray();
 
+    /// <summary>Writes a copy of a network as <c>requires_grad_(False)</c> leaves it, and returns its path.</summary>
+    public static string Freeze(string file, TemporaryFolder folder)
+    {
+        using var frozen = With(file, "\"requires_grad\": true", "\"requires_grad\": false");
+        File.WriteAllBytes(folder.File(file), frozen.ToArray());
+        return folder.File(file);
+    }
+
     /// <summary>Returns a copy of a network file. In its JSON files, <paramref name="text"/> is replaced with <paramref name="other"/>.</summary>
     public static MemoryStream With(string file, string text, string other)
     {

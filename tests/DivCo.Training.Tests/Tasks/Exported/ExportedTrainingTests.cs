@@ -99,6 +99,31 @@ public sealed class ExportedTrainingTests
     }
 
     [Fact]
+    public void Freezing_an_encoder_changes_no_weight()
+    {
+        using var folder = new TemporaryFolder();
+        var frozen = ExportedNetworks.Freeze("encoder.pt2", folder);
+        Assert.Null(NetworkCheck.Run(frozen));
+        Assert.Equal(TrainWith(ExportedNetworks.PathOf("encoder.pt2")), TrainWith(frozen));
+
+        float[] TrainWith(string encoder) =>
+            [
+                .. Weights(_config with { Model = _config.Model with { Encoder = encoder } })
+                    .OrderBy(tensor => tensor.Name, StringComparer.Ordinal)
+                    .SelectMany(tensor => tensor.Values.ToArray()),
+            ];
+    }
+
+    [Fact]
+    public void A_frozen_generator_is_refused()
+    {
+        using var folder = new TemporaryFolder();
+        var model = _config.Model with { Generator = ExportedNetworks.Freeze("generator.pt2", folder) };
+        var error = Assert.Throws<TrainingConfigException>(() => Weights(_config with { Model = model }));
+        Assert.Mentions(error.Message, "trial.model.generator", "requires_grad_()");
+    }
+
+    [Fact]
     public void Weights_that_are_drawn_anew_differ_by_seed_and_have_the_spread_of_the_files()
     {
         var unmoved = _config with { Steps = 1, Optimizer = _config.Optimizer with { LearningRate = 1e-12 } };
