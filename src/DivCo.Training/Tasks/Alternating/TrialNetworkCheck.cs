@@ -74,6 +74,11 @@ public static class TrialNetworkCheck
                 ),
             };
             opened.Add(new TrialNetwork(role, file, network));
+            if (role == "encoder" && !IsUnusable(file))
+            {
+                NetworkCheck.RequireInputGradient(file);
+            }
+
             if (getsOneRow && !IsUnusable(file))
             {
                 NetworkCheck.RunOneRow(file);

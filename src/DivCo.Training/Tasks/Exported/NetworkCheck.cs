@@ -213,6 +213,28 @@ public static class NetworkCheck
         return untrained.ConvertAll(name => name[(Prefix.Length + 1)..]);
     }
 
+    /// <summary>Checks that the generator's gradient can pass through an encoder that passed <see cref="Run"/>.</summary>
+    /// <exception cref="ExportedNetworkException">The encoder cuts the gradient, or libtorch refuses an operator.</exception>
+    internal static void RequireInputGradient(string path)
+    {
+        var archive = ExportedArchive.Read(path);
+        var variant = GraphVariant.WithoutZeroGradients(archive);
+        var network = new ExportedNetwork(archive, "network", ComputeDevice.Cpu, variant: variant);
+        TryOnCpu(network, FewRows, (parameters, statistics) =>
+        {
+            var images = CreateInputs(network, FewRows)[0].requires_grad_();
+            var features = network.Call(parameters.Constants, new(statistics.Kept, Result: null), images.clone())[0];
+            if (!features.requires_grad)
+            {
+                throw new ExportedNetworkException(
+                    "no gradient reaches its input, so the contrastive term can't train the generator; export it without torch.no_grad(), detach() and rounding"
+                );
+            }
+
+            autograd.backward(features.sum());
+        });
+    }
+
     /// <summary>Calls a network twice in training mode, and computes a gradient.</summary>
     private static void TryTraining(ExportedNetwork network, int rows) =>
         TryOnCpu(network, rows, (parameters, statistics) => CheckTraining(network, parameters, statistics, rows));
@@ -289,8 +311,7 @@ public static class NetworkCheck
         Tensor[] leaves = [.. parameters.Leaves.Values];
         if (leaves.Length == 0)
         {
-            CheckInputGradient(network, parameters, statistics, rows);
-            return;
+            return; // the trial decides whether a network in this role may be frozen
         }
 
         if (outputs[0].requires_grad)
@@ -304,27 +325,6 @@ public static class NetworkCheck
                 "no gradient reaches its parameters; export it without torch.no_grad() and detach()"
             );
         }
-    }
-
-    /// <summary>Checks a network without trained weights, such as a frozen encoder. The generator's gradient must pass through it.</summary>
-    private static void CheckInputGradient(
-        ExportedNetwork network,
-        FlatTensors parameters,
-        CallBuffers statistics,
-        int rows
-    )
-    {
-        var inputs = CreateInputs(network, rows);
-        var leaf = inputs[0].requires_grad_();
-        var output = network.Call(parameters.Leaves, statistics, [leaf.clone(), .. inputs[1..]])[0];
-        if (!output.requires_grad)
-        {
-            throw new ExportedNetworkException(
-                "no gradient reaches its input; export it without torch.no_grad() and detach()"
-            );
-        }
-
-        autograd.backward(output.sum(), inputs: [leaf]);
     }
 
     private static void CheckOutputs(ExportedNetwork network, Tensor[] outputs, int rows, bool checksValues)

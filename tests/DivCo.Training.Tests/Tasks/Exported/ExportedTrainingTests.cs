@@ -1,6 +1,7 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Steps;
+using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
@@ -104,6 +105,7 @@ public sealed class ExportedTrainingTests
         using var folder = new TemporaryFolder();
         var frozen = ExportedNetworks.Freeze("encoder.pt2", folder);
         Assert.Null(NetworkCheck.Run(frozen));
+        NetworkCheck.RequireInputGradient(frozen);
         Assert.Equal(TrainWith(ExportedNetworks.PathOf("encoder.pt2")), TrainWith(frozen));
 
         float[] TrainWith(string encoder) =>
@@ -112,6 +114,19 @@ public sealed class ExportedTrainingTests
                     .OrderBy(tensor => tensor.Name, StringComparer.Ordinal)
                     .SelectMany(tensor => tensor.Values.ToArray()),
             ];
+    }
+
+    [Theory]
+    [InlineData("aten.detach.")]
+    [InlineData("aten.round.")]
+    public void An_encoder_that_cuts_the_gradient_is_refused(string cut)
+    {
+        using var folder = new TemporaryFolder();
+        using var changed = ExportedNetworks.With("encoder.pt2", "aten.relu.", cut);
+        File.WriteAllBytes(folder.File("encoder.pt2"), changed.ToArray());
+        var config = _config with { Model = _config.Model with { Encoder = folder.File("encoder.pt2") } };
+        var error = Assert.Throws<TrainingConfigException>(() => TrialNetworkCheck.Run(config, dataRoot: null));
+        Assert.Mentions(error.Message, "trial.model.encoder", "no gradient reaches its input");
     }
 
     [Fact]
