@@ -42,7 +42,7 @@ public sealed class SimulatedSweepTests
     [InlineData(true, 3)]
     public async Task Kills_lose_double_and_change_no_decision(bool inRedis, int kills)
     {
-        var spec = Spec(trials: 100, atOnce: 8);
+        var spec = Spec(trials: 200, atOnce: 8);
         Assert.Equal(await Run("sim:8", spec, kills: 0), await Run("sim:8", spec, kills, inRedis));
     }
 
@@ -73,17 +73,26 @@ public sealed class SimulatedSweepTests
         string[] pace = devices.StartsWith("sim", StringComparison.Ordinal) ? ["--sim-step", "2ms"] : [];
         var server = await scenario.Server("lab", options: ["--devices", devices, .. pace, .. storage]);
         var sweep = await scenario.Submit(spec);
+        var trialsAfterKills = new List<int>();
         for (var killed = 0; killed < kills; killed++)
         {
             var seen = (await sweep.WaitUntil("be there", _ => true)).Status.Counts.Succeeded;
             await sweep.WaitUntil("have come further", now =>
                 now.Status.Counts.Succeeded > seen || now.Status.State == State.Succeeded
             );
+
+            // A third crash without progress fails a trial (docs/cluster.md), and that would change the search.
+            var hitTwice = killed < 2 ? 0 : trialsAfterKills[^2];
+            await sweep.WaitUntil("have finished the trials that two kills may have hit", now =>
+                now.Status.Trials.Take(hitTwice).All(trial => trial.State == State.Succeeded)
+            );
             await server.Kill();
             await server.Start();
+            trialsAfterKills.Add((await sweep.WaitUntil("be back", _ => true)).Status.Trials.Count);
         }
 
         var ended = await sweep.WaitForSuccess();
+        Assert.All(ended.Status.Trials, trial => Assert.Equal(State.Succeeded, trial.State));
         var decisions = ended.Status.Trials.Select(
             (trial, index) =>
                 string.Join(
