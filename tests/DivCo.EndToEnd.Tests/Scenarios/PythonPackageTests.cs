@@ -85,6 +85,7 @@ public sealed class PythonPackageTests
     public async Task An_own_step_trains_as_it_was_written_or_is_refused(string tests)
     {
         await using var scenario = new Scenario();
+        GivePyTorchOurKernels(scenario);
         await Run(scenario, "test_steps.py", tests);
     }
 
@@ -133,7 +134,19 @@ public sealed class PythonPackageTests
     public async Task Recipes_and_published_GANs_train_as_in_PyTorch(string tests)
     {
         await using var scenario = new Scenario();
+        GivePyTorchOurKernels(scenario);
         await Run(scenario, "test_recipes.py", tests);
+    }
+
+    /// <summary>
+    /// In tests, divco uses AVX2, and PyTorch would use AVX-512 where it can. The two round differently, which changes
+    /// CycleGAN's gradients by 2.5e-4 within two steps. With the same kernels, they are equal.
+    /// </summary>
+    private static void GivePyTorchOurKernels(Scenario scenario)
+    {
+        scenario.Environment["ATEN_CPU_CAPABILITY"] = "avx2";
+        scenario.Environment["MKL_CBWR"] = "AVX2";
+        scenario.Environment["ONEDNN_MAX_CPU_ISA"] = "AVX2";
     }
 
     private static async Task Run(Scenario scenario, string file, string tests)
