@@ -7,6 +7,8 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 [Trait("speed", "long")]
 public sealed class GpuMemoryTests(ITestOutputHelper output)
 {
+    private const int UpdatesBeforeFault = 7;
+
     /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 288 MiB, cuDNN switches engines first.</summary>
     [Fact]
     public async Task A_trial_has_one_hash_for_any_memory_and_after_any_earlier_trial()
@@ -81,7 +83,11 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     {
         await using var scenario = CreateScenario();
         scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 8));
-        var undisturbed = await RunWithTrace(scenario, "--devices", "cuda:0");
+        scenario.Environment["NULLGPU_TRACE"] = "1";
+        var undisturbed = Hashes.From(
+            await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0", "--results", "elsewhere", "--output", "json")
+        );
+        scenario.Environment.Remove("NULLGPU_TRACE");
 
         scenario.Environment["NULLGPU_FAIL"] = ChooseFault(scenario, gpu: 0);
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
@@ -99,59 +105,75 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     {
         await using var scenario = CreateScenario();
         scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 8, workers: 2));
-        var undisturbed = await RunWithTrace(scenario, "--devices", "cuda:0,1", "--processes", "2");
+        scenario.Environment["NULLGPU_TRACE"] = "1";
+        var undisturbed = await RunJob(scenario, job: 6, faults: ["", ""]);
+        scenario.Environment.Remove("NULLGPU_TRACE");
 
-        var fault = ChooseFault(scenario, gpu: shortTask);
-        var failOnce = scenario.Write("fail-once", "");
-        var tasks = Enumerable.Range(0, 2).Select(StartTask).ToList();
+        string[] faults = ["", ""];
+        faults[shortTask] = ChooseFault(scenario, gpu: shortTask);
+        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
+        var tasks = await RunJob(scenario, job: 7, faults);
+
+        output.WriteLine(tasks[0].Errors);
+        var beforeFault = FindEventsBeforeFault(scenario);
+        Assert.Equal(UpdatesBeforeFault, beforeFault.Count(entry => entry.Kind == "update"));
+        Assert.Mentions(tasks[shortTask].Errors, $"code {ServerExitCode.OrderlyRestart}", "ran out of memory");
+        Assert.DoesNotContain("went down", tasks[0].Errors, StringComparison.Ordinal);
+        Assert.Equal(Hashes.From(undisturbed[0]), Hashes.From(tasks[0]));
+    }
+
+    /// <summary>Runs sweep.yaml as a Slurm job with one GPU for each task, and returns the results of the tasks.</summary>
+    /// <param name="faults">The NULLGPU_FAIL of each task.</param>
+    private static async Task<List<CommandResult>> RunJob(Scenario scenario, int job, string[] faults)
+    {
+        var tasks = faults.Select(StartTask).ToList();
         foreach (var task in tasks)
         {
             Assert.True(await task.WaitForExit(Deadline.Training) == 0, $"{task}");
         }
 
-        output.WriteLine(tasks[0].Errors.Text);
-        Assert.Mentions(tasks[shortTask].Errors.Text, $"{ServerExitCode.OrderlyRestart}", "ran out of memory");
-        Assert.DoesNotContain("went down", tasks[0].Errors.Text, StringComparison.Ordinal);
-        Assert.Equal(undisturbed, Hashes.From(new CommandResult(0, tasks[0].Output.Text, "")));
+        return tasks.ConvertAll(task => new CommandResult(0, task.Output.Text, task.Errors.Text));
 
-        DivcoProcess StartTask(int rank)
+        DivcoProcess StartTask(string fault, int rank)
         {
             var variables = new Dictionary<string, string>
             {
-                ["SLURM_JOB_ID"] = "7",
+                ["SLURM_JOB_ID"] = $"{job}",
                 ["SLURM_STEP_ID"] = "0",
-                ["SLURM_STEP_NUM_TASKS"] = "2",
+                ["SLURM_STEP_NUM_TASKS"] = $"{faults.Length}",
                 ["SLURM_PROCID"] = $"{rank}",
-                ["NULLGPU_FAIL"] = rank == shortTask ? fault : "",
-                ["NULLGPU_FAIL_FILE"] = failOnce,
+                ["NULLGPU_FAIL"] = fault,
             };
-            string[] run = ["run", "sweep.yaml", "--devices", $"cuda:{rank}", "--output", "json"];
-            return scenario.Start($"task {rank}", Installation.Divco, run, node: null, variables);
+            string[] run =
+            [
+                "run",
+                "sweep.yaml",
+                "--devices",
+                $"cuda:{rank}",
+                "--results",
+                $"job{job}",
+                "--output",
+                "json",
+            ];
+            return scenario.Start($"task {rank} of job {job}", Installation.Divco, run, node: null, variables);
         }
     }
 
-    /// <summary>Runs sweep.yaml undisturbed, and logs all its launches for <see cref="ChooseFault"/>.</summary>
-    private static async Task<Hashes> RunWithTrace(Scenario scenario, params string[] options)
+    private static IEnumerable<NullGpuEvent> FindEventsBeforeFault(Scenario scenario)
     {
-        scenario.Environment["NULLGPU_TRACE"] = "1";
-        var result = await scenario.Run([
-            "run",
-            "sweep.yaml",
-            "--results",
-            "elsewhere",
-            "--output",
-            "json",
-            .. options,
-        ]);
-        scenario.Environment.Remove("NULLGPU_TRACE");
-        return Hashes.From(result);
+        var log = scenario.GpuLog.Events;
+        var fault = Assert.Single(log, entry => entry.Kind == "injected");
+        return log.Where(entry => entry.Process == fault.Process).TakeWhile(entry => entry != fault);
     }
 
-    /// <summary>Returns the NULLGPU_FAIL with which a GPU lacks memory in the middle of step 4, after the discriminator's update.</summary>
+    /// <summary>
+    /// Returns the NULLGPU_FAIL with which a GPU lacks memory in the middle of step 4, after the discriminator's update.
+    /// It needs the trace of an undisturbed run with a process for each GPU, because each process counts all its launches.
+    /// </summary>
     private static string ChooseFault(Scenario scenario, int gpu)
     {
         var log = scenario.GpuLog.Events;
-        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(6);
+        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(UpdatesBeforeFault - 1);
         var before = log.TakeWhile(entry => entry != update).Count(IsLaunch);
 
         // cuDNN and cuBLAS report a failed launch as an error of their own, so take one of libtorch's kernels.
