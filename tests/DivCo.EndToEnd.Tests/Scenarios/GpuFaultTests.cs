@@ -20,7 +20,12 @@ public sealed class GpuFaultTests
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 6, every: 6).Replace("{data: 4}", "{data: 2}"));
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1,2", "--output", "json");
         result.MustSucceed();
-        Assert.Mentions(result.Errors, $"{ServerExitCode.OrderlyRestart}", "ran out of memory", "from the checkpoint");
+        Assert.Mentions(
+            result.Errors,
+            $"code {ServerExitCode.OrderlyRestart}",
+            "ran out of memory",
+            "from the checkpoint"
+        );
 
         var log = scenario.GpuLog;
         Assert.Equal([1, 3], log.Contexts);
@@ -97,7 +102,7 @@ public sealed class GpuFaultTests
         var reason = trial.GetProperty("reason").GetString();
         Assert.Mentions(reason, "3", "cuda:1", "illegal memory access");
         Assert.DoesNotContain("frame #", reason, StringComparison.Ordinal);
-        Assert.Mentions(result.Errors, "75", "illegal memory access");
+        Assert.Mentions(result.Errors, $"code {ServerExitCode.Restart}", "illegal memory access");
         Assert.Equal(3, scenario.GpuLog.Events.Count(one => one.Kind == "injected"));
     }
 
@@ -115,7 +120,7 @@ public sealed class GpuFaultTests
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var result = await scenario.Run(run);
         Assert.Equal(undisturbed, Hashes.From(result));
-        Assert.Mentions(result.Errors, "75", "illegal memory access");
+        Assert.Mentions(result.Errors, $"code {ServerExitCode.Restart}", "illegal memory access");
         Assert.Single(scenario.GpuLog.Events, one => one.Kind == "injected");
     }
 
