@@ -71,6 +71,7 @@ public sealed class GpuScriptTests
     /// <summary>Runs a part, checks that it has passed, and returns its JSON file.</summary>
     private static async Task<JsonElement> Run(Scenario scenario, string part)
     {
+        scenario.Environment["DIVCO"] = Installation.Divco;
         var script = scenario.Start("tests/gpu", Path.Combine(Installation.Repository, "tests/gpu"), ["--small", part]);
         Assert.True(await script.WaitForExit(TimeSpan.FromMinutes(20)) == 0, $"{script}");
         Assert.Empty(scenario.GpuLog.Problems);

@@ -157,7 +157,7 @@ public sealed class PythonPackageTests
             Python.Program,
             [Path.Combine(Installation.Repository, "tests/python", file), tests],
             null,
-            new("PYTHONPATH", Path.Combine(Installation.Repository, "src/python")),
+            new("PYTHONPATH", Installation.PythonPath),
             new("OMP_NUM_THREADS", "1")
         );
         Assert.True(await python.WaitForExit(6 * Deadline.Training) == 0, $"{python}");
