@@ -20,9 +20,11 @@ internal sealed class Scenario : IAsyncDisposable
     private const int ShownLines = 100;
 
     private readonly TemporaryFolder _folder = new();
-    private readonly MarkedProcesses _processes = new();
+    private readonly MarkedProcesses _processes;
     private readonly List<DivcoProcess> _started = [];
     private readonly List<Server> _servers = [];
+
+    public Scenario() => _processes = new MarkedProcesses(Folder);
 
     /// <summary>Folder for all files of the scenario. Commands run in this folder.</summary>
     public string Folder => _folder.Path;
@@ -164,9 +166,9 @@ internal sealed class Scenario : IAsyncDisposable
         return process;
     }
 
-    public ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
-        _processes.KillAll();
+        await _processes.KillAllAndWait();
 
         // The test's result isn't known yet. xUnit shows this output only if the test fails.
         foreach (var process in _started)
@@ -178,6 +180,5 @@ internal sealed class Scenario : IAsyncDisposable
         _servers.ForEach(server => server.Dispose());
         _started.ForEach(process => process.Dispose());
         _folder.Dispose();
-        return ValueTask.CompletedTask;
     }
 }

@@ -7,7 +7,10 @@ namespace DivCo.EndToEnd.Tests.Processes;
 /// All processes of one scenario, found by an environment variable that children inherit.
 /// This includes the servers of <c>divco run</c> and processes whose parent was killed.
 /// </summary>
-internal sealed class MarkedProcesses
+/// <param name="scenarioFolder">
+/// A process in this folder also counts if it has no variables. Redis overwrites them with the title of its process.
+/// </param>
+internal sealed class MarkedProcesses(string scenarioFolder)
 {
     private const string Variable = "DIVCO_SCENARIO";
     private readonly string _value = Guid.NewGuid().ToString("N");
@@ -39,6 +42,18 @@ internal sealed class MarkedProcesses
         }
     }
 
+    /// <summary>Kills processes until none is left. A killed process finishes its system call, which may create a file or a child.</summary>
+    public Task KillAllAndWait() =>
+        Deadline.Until(
+            "the processes of the scenario to end",
+            () =>
+            {
+                KillAll();
+                return !Ids().Any();
+            },
+            instead: () => $"these are left: {string.Join(", ", Ids())}"
+        );
+
     private IEnumerable<int> Ids() =>
         Directory
             .EnumerateDirectories("/proc")
@@ -47,7 +62,27 @@ internal sealed class MarkedProcesses
                     ? id
                     : 0
             )
-            .Where(id => id > 0 && Read(id, "environ").Contains($"{Variable}={_value}"));
+            .Where(id => id > 0 && BelongsToScenario(id));
+
+    private bool BelongsToScenario(int id)
+    {
+        var variables = VariablesOf(id);
+        return variables.Any(line => line.Contains('=', StringComparison.Ordinal))
+            ? variables.Contains($"{Variable}={_value}")
+            : WorkingDirectoryOf(id) == scenarioFolder;
+    }
+
+    private static string? WorkingDirectoryOf(int id)
+    {
+        try
+        {
+            return new DirectoryInfo($"/proc/{id}/cwd").LinkTarget;
+        }
+        catch (Exception gone) when (gone is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
 
     private static string[] Read(int id, string file)
     {
