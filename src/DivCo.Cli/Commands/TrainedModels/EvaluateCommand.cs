@@ -170,7 +170,7 @@ internal static class EvaluateCommand
     }
 
     private static string FormatMetric(KeyValuePair<string, double> metric) =>
-        $"  {metric.Key, -24} {metric.Value:0.#####}";
+        $"  {metric.Key, -24} {Terminal.FormatNumber(metric.Value)}";
 
     private static void Evaluate(
         Inference inference,
