@@ -179,7 +179,7 @@ public sealed class OwnNetworksTests
                 [
                     (
                         "state-dict.pt2",
-                        "trial.model.generator: state-dict.pt2 cannot be trained: it was written by torch.save"
+                        "trial.model.generator: state-dict.pt2 cannot be used: it was written by torch.save"
                     ),
                     ("four-rows.pt2", "it was exported for exactly 4 rows"),
                     ("absent.pt2", "trial.model.generator: there is no file"),

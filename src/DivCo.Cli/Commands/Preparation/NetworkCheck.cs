@@ -123,7 +123,7 @@ internal static class NetworkCheck
         var errors = verdict.Error?.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
             ?? [];
         return errors
-            .Select(line => new NetworkFinding(field, $"{name} cannot be trained: {line}", IsError: true))
+            .Select(line => new NetworkFinding(field, $"{name} cannot be used: {line}", IsError: true))
             .Concat(verdict.Warnings.Select(line => new NetworkFinding(field, $"{name}: {line}", IsError: false)));
     }
 }

@@ -199,7 +199,7 @@ internal sealed class TransferService(
             if (!isPack && !isList && await NetworkChecks.Run(() => test.FindErrorAsync(cancel), cancel) is { } problem)
             {
                 var reasons = problem.Replace("\n", "; also, ", StringComparison.Ordinal);
-                throw ApiErrors.Refused($"{Violation.Shorten(header.File)} cannot be trained: {reasons}");
+                throw ApiErrors.Refused($"{Violation.Shorten(header.File)} cannot be used: {reasons}");
             }
 
             File.Move(path, uploads.PathOf(name), overwrite: true);

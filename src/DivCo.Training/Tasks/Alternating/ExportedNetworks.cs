@@ -66,7 +66,7 @@ internal sealed class ExportedDiscriminator : IDiscriminator
     public ExportedDiscriminator(string file, TrainingConfig config, long[] condition, ComputeDevice device)
     {
         var model = config.Model;
-        _start = $"trial.model.discriminator: {Path.GetFileName(file)} cannot be trained:";
+        _start = $"trial.model.discriminator: {Path.GetFileName(file)} cannot be used:";
         (string, long[])[] inputs =
         [
             ("images", model.ImageSize.Shape(model.Channels)),

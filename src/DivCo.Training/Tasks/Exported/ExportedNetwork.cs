@@ -273,7 +273,7 @@ internal sealed class ExportedNetwork
         }
         catch (Exception e) when (e is ExportedNetworkException or IOException or UnauthorizedAccessException)
         {
-            var start = $"{field}: {Path.GetFileName(file)} cannot be trained:";
+            var start = $"{field}: {Path.GetFileName(file)} cannot be used:";
             throw new TrainingConfigException(
                 string.Join('\n', e.Message.Split('\n').Select(line => $"{start} {line}.")),
                 e
