@@ -168,6 +168,8 @@ class Exporter:
                 self._calls[field] = call
                 return call, outputs
         call, cause = failures[0]
+        if _parity.mixes_types(cause):
+            raise ValueError(f"{name}: {cause}\n{_parity.OWN_TYPES}") from cause
         advice = (
             ""
             if name in self._given

@@ -11,11 +11,13 @@ import json
 import numbers
 import pickle
 import random
+import re
 import sys
 import traceback
 import warnings
 
 import torch
+from torch.nn.modules.lazy import LazyModuleMixin
 from torch.nn.utils.parametrizations import _SpectralNorm
 from torch.nn.utils.spectral_norm import SpectralNorm
 from torch.utils._pytree import tree_leaves, tree_map_only
@@ -46,6 +48,11 @@ DATA = (
     "A straight-through estimator is f(x).detach() + (x - x.detach())."
 )
 OWN_CHANCE = "The export would keep one draw forever. Use torch.randn, torch.rand or dropout layers."
+INFERENCE_MODE = "Remove torch.inference_mode from forward. Where no gradient should pass, use torch.no_grad."
+OWN_TYPES = (
+    "The network is saved with float32 weights, so their inputs must be float32 too. Look for casts such as .half(), "
+    "for torch.autocast, and for constants that need .float(). For mixed precision, use precision: bf16."
+)
 
 Difference = collections.namedtuple("Difference", "what advice")
 
@@ -75,7 +82,20 @@ def try_out(module, arguments):
     """Returns the result of one call, and leaves the module as it was."""
     with _borrowed(module), torch.no_grad():
         positional, keywords = _copied(arguments)
-        return module(*positional, **keywords)
+        try:
+            return module(*positional, **keywords)
+        except RuntimeError as error:
+            if mixes_types(error):
+                raise ValueError(f"{type(module).__name__}: {error}\n{OWN_TYPES}") from error
+            raise
+
+
+def mixes_types(error):
+    """Returns True if an error of PyTorch says that float32 met another floating-point type."""
+    if "mixed dtype" in str(error):
+        return True
+    words = set(re.findall(r"\w+", str(error).lower()))
+    return "float" in words and not words.isdisjoint({"half", "bfloat16", "double"})
 
 
 def find_changed_buffers(module, arguments):
@@ -225,9 +245,11 @@ def _compare_training(module, arguments, program):
     unsaved = {}
     before = {}
 
-    def notice(function):  # autograd's graph doesn't show these hooks
+    def notice(function):  # autograd's graph doesn't show these
         if function is torch.Tensor.register_hook:
             unsaved["a hook on a tensor"] = None
+        if torch.is_inference_mode_enabled():
+            unsaved["torch.inference_mode"] = None
 
     with _borrowed(module), _restored(program):
         for either in (module, program):
@@ -260,10 +282,17 @@ def _compare_training(module, arguments, program):
                 return Difference(f"in call {number + 1}, {what}", OWN_STATE), unsaved
             if what := _find_mismatch(expected[2], gradients, NOISE):
                 cause = f"; the export drops {' and '.join(unsaved)}" if unsaved else ""
-                return Difference(
-                    what + cause, CHECKPOINTING if "CheckpointFunction" in cause else OWN_BACKWARD
-                ), unsaved
+                return Difference(what + cause, _advise_on_gradients(unsaved)), unsaved
         return None, unsaved
+
+
+def _advise_on_gradients(unsaved):
+    """Returns advice for gradients that differ. `unsaved` describes the code that the export drops."""
+    if any("CheckpointFunction" in code for code in unsaved):
+        return CHECKPOINTING
+    if "torch.inference_mode" not in unsaved:
+        return OWN_BACKWARD
+    return INFERENCE_MODE if len(unsaved) == 1 else f"{INFERENCE_MODE}\n{OWN_BACKWARD}"
 
 
 def _step(module, arguments, number, input_scale, gradient_scale, unsaved):
@@ -319,6 +348,9 @@ def _evaluates_alike(network, arguments, program):
 
 def _for_evaluation(program):
     """Switches dropout off and norms to their running statistics, as the trainer does when it generates images."""
+    for block in program.children():
+        if isinstance(block, torch.fx.GraphModule):  # a no_grad block has a graph of its own
+            _for_evaluation(block)
     for node in program.graph.nodes:
         names = [argument.name for argument in node.target._schema.arguments] if hasattr(node.target, "_schema") else []
         has_statistics = "running_mean" in names and node.args[names.index("running_mean")] is not None
@@ -443,6 +475,11 @@ def _borrowed(module):
 
     If only some of its layers are in evaluation mode, such as a frozen batch norm, they stay so.
     """
+    if any(map(_was_created_for_inference, module.parameters())):
+        raise ValueError(
+            f"{type(module).__name__} has weights that were created in torch.inference_mode, so it can't be exported; "
+            "create and load it outside that block"
+        )
     with _restored(module):
         is_mixed = any(layer.training for layer in module.modules())
         frozen = [layer for layer in module.modules() if is_mixed and not layer.training]
@@ -450,6 +487,15 @@ def _borrowed(module):
         for layer in frozen:
             layer.training = False
         yield module
+
+
+def _was_created_for_inference(tensor):
+    """Unlike is_inference(), this is False for a tensor that only got new data in inference mode. That one works."""
+    try:
+        _ = tensor._version
+    except RuntimeError:
+        return True
+    return False
 
 
 @contextlib.contextmanager
@@ -460,6 +506,10 @@ def _restored(module):
 
     A deep copy of the module wouldn't do: it loses the hooks on weights, and its closures still use the original.
     """
+    for name, layer in module.named_modules():
+        # The first call changes the class of a lazy layer and of its weights, which can't be restored.
+        if isinstance(layer, LazyModuleMixin) and hasattr(layer, "_initialize_hook"):
+            raise ValueError(f"{_describe(layer, name)} isn't initialised; call the network once before you pass it")
     attributes = [vars(layer) for layer in module.modules()]
     containers = attributes + [
         value for one in attributes for value in one.values() if isinstance(value, (dict, list, set, collections.deque))

@@ -297,13 +297,16 @@ public static class NetworkCheck
         }
 
         CheckOutputs(network, outputs, rows, checksValues: true);
+        var changesInputs = inputs.Zip(CreateInputs(network, rows), AreEqual).Contains(false);
         var again = network.Call(parameters.Leaves, statistics, inputs);
         for (var i = 0; i < outputs.Length; i++)
         {
-            if (!ComputeDevice.Read<bool>(outputs[i].eq(again[i]).all())[0])
+            if (!AreEqual(outputs[i], again[i]))
             {
                 throw new ExportedNetworkException(
-                    $"its output {i + 1} differs between two calls with the same inputs; use only latents, dropout, torch.randn and torch.rand for randomness"
+                    changesInputs
+                        ? "it changes an input in place, so a second call gives another result; compute with a copy, such as x = x + 1 instead of x += 1"
+                        : $"its output {i + 1} differs between two calls with the same inputs; use only latents, dropout, torch.randn and torch.rand for randomness"
                 );
             }
         }
@@ -326,6 +329,8 @@ public static class NetworkCheck
             );
         }
     }
+
+    private static bool AreEqual(Tensor first, Tensor second) => ComputeDevice.Read<bool>(first.eq(second).all())[0];
 
     private static void CheckOutputs(ExportedNetwork network, Tensor[] outputs, int rows, bool checksValues)
     {

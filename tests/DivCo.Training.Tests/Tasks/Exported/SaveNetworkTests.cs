@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -96,6 +97,9 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
     [InlineData("weight_hook", "net.1 (Linear)", "self.weight", "hook")]
     [InlineData("backward_hook", "net.1 (Linear)", "hook")]
     [InlineData("reentrant_checkpoint", "net.1 (Layer)", "torch.utils.checkpoint")]
+    [InlineData("inference_mode", "net.1 (Layer)", "torch.inference_mode", "torch.no_grad")]
+    [InlineData("inference_weights", "Generator", "created in torch.inference_mode")]
+    [InlineData("half", "Generator", ".half()", "precision: bf16")]
     [InlineData("data", "net.1 (Layer)", ".data", "run.py", "detach()")]
     [InlineData("assigned_data", "net.1 (Layer)", ".data", "copy_()")]
     [InlineData("assigned_average", "net.1 (Layer)", "self.mean", "copy_()")]
@@ -123,12 +127,60 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
             layers.Names.Where(layer => layers.Read(layer).Warnings != "")
         );
         Assert.Mentions(layers.Read("true_derivative").Warnings, "Swish");
-        Assert.All((string[])["dropout", "transformer"], layer => Assert.Empty(layers.Read(layer).Error));
+        Assert.All((string[])["dropout", "transformer", "norm_in_no_grad"], layer =>
+            Assert.Empty(layers.Read(layer).Error)
+        );
     }
 
     [Fact]
     public void The_module_and_the_random_state_stay_as_they_were() =>
         Assert.All(layers.Names, layer => Assert.Empty(layers.Read(layer).Changed));
+
+    [Fact]
+    public void A_network_that_changes_its_input_is_not_blamed_for_randomness()
+    {
+        Python.Require("torch");
+        using var folder = new TemporaryFolder();
+        Python.Run(
+            folder,
+            """
+            import torch
+            from divco.networks import save_network
+
+            class Encoder(torch.nn.Conv2d):
+                def forward(self, images):
+                    images += 1
+                    return super().forward(images)
+
+            save_network(Encoder(1, 2, 3), (torch.zeros(2, 1, 8, 8),), "encoder.pt2")
+            """
+        );
+        var error = Assert.Throws<ExportedNetworkException>(() => NetworkCheck.Run(folder.File("encoder.pt2")));
+        Assert.Mentions(error.Message, "in place");
+    }
+
+    [Fact]
+    public void A_lazy_layer_is_refused_unharmed_and_saved_after_its_first_call()
+    {
+        Python.Require("torch");
+        using var folder = new TemporaryFolder();
+        Python.Run(
+            folder,
+            """
+            import torch, unittest
+            from divco.networks import save_network
+
+            network = torch.nn.Sequential(torch.nn.LazyLinear(4))
+            latents = torch.zeros(2, 3)
+            with unittest.TestCase().assertRaisesRegex(ValueError, "layer 0 .LazyLinear."):
+                save_network(network, (latents,), "lazy.pt2")
+            with torch.inference_mode():
+                network(latents)
+            save_network(network, (latents,), "lazy.pt2")
+            """
+        );
+        Assert.Null(NetworkCheck.Run(folder.File("lazy.pt2")));
+    }
 
     public sealed record Report(string Error, string Warnings, string[] Changed, Dictionary<string, float[]> Results);
 

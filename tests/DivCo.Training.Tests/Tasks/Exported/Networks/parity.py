@@ -14,7 +14,7 @@ import warnings
 
 import numpy
 import torch
-from divco.networks import ExportError, save_network
+from divco.networks import save_network
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
@@ -148,6 +148,9 @@ LAYERS = dict(
     round_in_place=lambda: Layer(round_in_place),
     round_part_in_place=lambda: Layer(round_part_in_place),
     no_grad=lambda: Layer(scale_without_gradient),
+    norm_in_no_grad=lambda: Layer(
+        lambda layer, x: x + torch.no_grad()(layer.norm.forward)(x), norm=nn.BatchNorm1d(16, affine=False)
+    ),
     average=lambda: Layer(average, mean=torch.zeros(16)),
     float_counter=lambda: Layer(fade, calls=torch.zeros(())),
     cache=lambda: Layer(keep_activations, seen=[]),
@@ -186,6 +189,9 @@ LAYERS = dict(
         lambda layer: layer.register_full_backward_hook(lambda _, gradients, __: (-gradients[0],))
     ),
     reentrant_checkpoint=lambda: Layer(lambda layer, x: checkpoint(layer.linear, x, use_reentrant=True)),
+    inference_mode=lambda: Layer(lambda _, x: x + torch.inference_mode()(torch.sin)(x)),
+    inference_weights=lambda: torch.inference_mode()(lambda: nn.Linear(16, 16))(),
+    half=lambda: Layer(lambda layer, x: layer.linear(x.half()).float()),
     data=lambda: Layer(round_data),
     counter=lambda: Layer(switch_late, calls=0),
     integer_counter=lambda: Layer(switch_late_in_tensors, calls=torch.tensor(0)),
@@ -261,7 +267,7 @@ for name in sys.argv[1:] or LAYERS:
         warnings.simplefilter("always")
         try:
             save_network(network, (torch.zeros(2, 10), torch.eye(4)[:2]), f"{name}.pt2")
-        except ExportError as error:
+        except ValueError as error:
             report["error"] = str(error)
     report["warnings"] = "\n".join(
         str(warning.message) for warning in caught if warning.category is UserWarning and not report["error"]
