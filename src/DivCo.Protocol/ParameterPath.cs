@@ -48,6 +48,15 @@ public static class ParameterPath
             _ => path,
         };
 
+    /// <summary>Returns the keys of a path in a sweep file. The user's name is one key, even if it has dots.</summary>
+    public static string[] Split(string path) =>
+        path.Split('.', StringSplitOptions.RemoveEmptyEntries) switch
+        {
+            [var group, _, ..] when HasNamedValues(group) => [group, NameIn(path)!],
+            [var group, _, _, .., var field] when _paths.Find(path) is not null => [group, NameIn(path)!, field],
+            var keys => keys,
+        };
+
     /// <summary>Returns the field at the end of a path. Null if there is none, or if the path leads to a group of fields.</summary>
     public static FieldDescriptor? Find(string path) => _paths.Find(path);
 

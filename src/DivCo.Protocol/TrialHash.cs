@@ -42,6 +42,7 @@ public static class TrialHash
             double number => (number + 0.0).ToString("R", CultureInfo.InvariantCulture), // + 0.0 turns -0 into 0
             string text => JsonSerializer.Serialize(text, JsonText),
             Value { ListValue: { } list } => $"[{string.Join(',', list.Values.Select(Canonical))}]",
+            Value { HasBoolValue: true } truth => Canonical(truth.BoolValue),
             Value any => Canonical(any.HasNumberValue ? any.NumberValue : any.StringValue),
             _ => ((IFormattable)value).ToString(null, CultureInfo.InvariantCulture),
         };

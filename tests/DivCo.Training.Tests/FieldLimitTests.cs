@@ -73,7 +73,7 @@ public sealed class FieldLimitTests
             GatherLargestPart
         ),
         ["search"] = (
-            "seed limits.max_trials limits.max_concurrent limits.max_failed limits.max_hours limits.max_trial_hours limits.target limits.patience resources.priority confirm.top confirm.seeds",
+            "seed limits.max_trials limits.max_concurrent limits.max_failed limits.max_hours limits.max_trial_hours limits.target limits.patience resources.priority resources.loaders confirm.top confirm.seeds",
             "",
             MeasureLargestSweep
         ),

@@ -70,8 +70,9 @@ internal static class FieldChanges
             [var first, ..] when SweepFile.MetadataKeys.Contains(first) => ["metadata", .. keys],
             [Parameters, _, ..] => ["spec", Parameters, string.Join('.', keys[1..])],
             ["metrics", _, ..] => ["spec", "trial", .. keys], // the sweep's own field of this name is a list
+            ["trial", _, ..] => ["spec", "trial", .. ParameterPath.Split(string.Join('.', keys[1..]))],
             [var first, ..] when SweepSpec.Descriptor.FindFieldByName(first) is not null => ["spec", .. keys],
-            _ => ["spec", "trial", .. keys],
+            _ => ["spec", "trial", .. ParameterPath.Split(field)],
         };
     }
 

@@ -121,6 +121,7 @@ internal sealed class SpecReader(List<Finding> findings)
                 "parameters" => "trial fields with the values to search, such as tau: {values: [0.1, 1]}",
                 "metrics" => "names with their files, such as ssim: {file: ssim.pt2}",
                 "optimizers" => "networks with their settings, such as G: {lr: 0.001}",
+                "arguments" => "names with their values, such as width: 64",
                 _ => "names with their numbers, such as adv: 0.1",
             };
             AddError(tree.Place, path, $"expected a mapping, found {tree.Description}; write {entries}");

@@ -117,7 +117,7 @@ internal static class SpecSchema
             foreach (
                 var field in ParameterSpec
                     .Descriptor.Fields.InDeclarationOrder()
-                    .Where(field => row.Rule is FieldRule.Range || field.Name == "values")
+                    .Where(field => row.Rule is FieldRule.Range or FieldRule.Argument || field.Name == "values")
             )
             {
                 var help = _fields[$"{SweepFields.Parameter}.{field.Name}"];
@@ -139,7 +139,7 @@ internal static class SpecSchema
             parameter["description"] = Description(row);
             if (ParameterPath.NameIn(path) is { } name)
             {
-                named[$"^{Regex.Escape(path).Replace(name, @"\w+")}$"] = parameter;
+                named[$"^{Regex.Escape(path).Replace(name, ".+")}$"] = parameter;
             }
             else
             {
@@ -168,6 +168,7 @@ internal static class SpecSchema
                 FieldType.String => (JsonNode)"string",
                 FieldType.Bool => "boolean",
                 FieldType.Double => "number",
+                _ when rule is FieldRule.Argument => new JsonArray("number", "string", "boolean", "array"),
                 FieldType.Message => new JsonArray("number", "array"),
                 _ => "integer",
             },

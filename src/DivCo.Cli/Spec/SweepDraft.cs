@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Spec;
@@ -125,7 +126,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
 
     /// <summary>Returns the keys of a trial's field in a sweep file. For an empty path, those of the trial.</summary>
     private static string[] TrialKeys(string path) =>
-        [Spec, "trial", .. path.Split('.', StringSplitOptions.RemoveEmptyEntries)];
+        [Spec, "trial", .. ParameterPath.Split(path)];
 
     private static Dictionary<string, string> ListSuggestions(YamlTree settings) =>
         settings

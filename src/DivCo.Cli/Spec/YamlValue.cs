@@ -38,6 +38,10 @@ internal static partial class YamlValue
                     ? number
                     : (object?)null
             ),
+            FieldType.Message when field.ContainingType.IsMapEntry => (
+                "a number, a text, true, false, or a list of these",
+                ConvertListOrScalar(tree)
+            ),
             FieldType.Message => ("a number or a list of numbers", ConvertListOrScalar(tree)),
             _ => throw new NotSupportedException($"{field.FullName}: not a scalar type of a sweep file"),
         };
@@ -76,7 +80,7 @@ internal static partial class YamlValue
 
     private static Value? ConvertListOrScalar(YamlTree tree) =>
         tree is YamlTree.Sequence list
-            ? Value.ForList([.. list.Items.Select(item => ConvertSearched(item, out _) ?? Value.ForNull())])
+            ? Value.ForList([.. list.Items.Select(item => ConvertListOrScalar(item) ?? Value.ForNull())])
             : ConvertSearched(tree, out _);
 
     private static string? Plain(YamlTree tree) =>

@@ -9,7 +9,7 @@ public sealed record DatasetConfig
 {
     [Setting(
         "dataset.name",
-        "Data set to train on; image-folder means your own images or pack.",
+        "Data set to train on; image-folder means your own images or pack, and python the Dataset of your own step.",
         RuleFrom = nameof(NameRule),
         DefaultFrom = nameof(NameDefault),
         OtherNames = ["data", "dataset", "dataset_name"]
@@ -89,7 +89,20 @@ public sealed record DatasetConfig
     internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
 
     internal static FieldDefault NameDefault =>
-        FieldDefault.ByTask("fashion-mnist", "edges-to-fashion", "sneakers-to-boots", KnownDataset.ImageFolder);
+        new(
+            "fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: image-folder with dataset.path, else python"
+        )
+        {
+            OfTrial = trial =>
+                trial.Task switch
+                {
+                    Rules.Tasks.Paired => "edges-to-fashion",
+                    Rules.Tasks.Unpaired => "sneakers-to-boots",
+                    Rules.Tasks.Tensors when trial.Dataset?.HasPath == true => KnownDataset.ImageFolder,
+                    Rules.Tasks.Tensors => KnownDataset.Python,
+                    _ => "fashion-mnist",
+                },
+        };
 
     internal static FieldDefault LoadSizeDefault =>
         new("model.image_size; paired and unpaired: 9/8 of it") { OfSweep = KnownDataset.LoadSize };

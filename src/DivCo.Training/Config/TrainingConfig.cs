@@ -13,9 +13,9 @@ public sealed record TrainingConfig
 {
     [Setting(
         "task",
-        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on a pack of named tensors.",
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on a pack of named tensors or on its Dataset.",
         Values = [TaskNames.ClassConditional, TaskNames.Paired, TaskNames.Unpaired, TaskNames.Tensors],
-        Default = TaskNames.ClassConditional
+        DefaultFrom = nameof(TaskDefault)
     )]
     public required string Task { get; init; }
 
@@ -273,6 +273,18 @@ public sealed record TrainingConfig
 
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
     internal TrialSpec Spec { get; init; } = new();
+
+    internal static FieldDefault TaskDefault =>
+        new("class_conditional; with dataset.name: python, or a step and no dataset: tensors")
+        {
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Dataset.Name: KnownDataset.Python } => TaskNames.Tensors,
+                    { HasStep: true, Dataset: null or { HasName: false, HasPath: false } } => TaskNames.Tensors,
+                    _ => TaskNames.ClassConditional,
+                },
+        };
 
     internal static FieldDefault ContrastEveryDefault =>
         new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };

@@ -56,7 +56,7 @@ internal static class DatasetRules
         {
             Tasks.Paired => "pairs of images",
             Tasks.Unpaired => "images of two domains",
-            Tasks.Tensors => "a pack of named tensors",
+            Tasks.Tensors => "named tensors",
             _ => "labelled images",
         };
 

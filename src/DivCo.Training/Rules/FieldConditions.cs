@@ -20,7 +20,7 @@ internal static class FieldConditions
     public static readonly FieldCondition OwnStep = new(
         "with your own step",
         trial => trial.HasStep,
-        "belongs to your own step; remove it, or name the step's file in trial.step"
+        "belongs to your own step; remove it, or name your step in trial.step"
     );
 
     public static readonly FieldCondition Latents = new(

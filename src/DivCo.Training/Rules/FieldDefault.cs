@@ -32,19 +32,9 @@ public sealed record FieldDefault(string Text)
     internal static FieldDefault WhenAbsent(object value) => new(Show(value)) { Implied = value };
 
     /// <summary>Creates a default that depends on the task. <paramref name="value"/> is for all tasks without a value of their own.</summary>
-    internal static FieldDefault ByTask(
-        object value,
-        object? paired = null,
-        object? unpaired = null,
-        object? tensors = null
-    )
+    internal static FieldDefault ByTask(object value, object? paired = null, object? unpaired = null)
     {
-        (string Task, object? Value)[] others =
-        [
-            (Tasks.Paired, paired),
-            (Tasks.Unpaired, unpaired),
-            (Tasks.Tensors, tensors),
-        ];
+        (string Task, object? Value)[] others = [(Tasks.Paired, paired), (Tasks.Unpaired, unpaired)];
         var text = string.Concat(
             others.Where(other => other.Value is not null).Select(other => $"; {other.Task}: {Show(other.Value!)}")
         );

@@ -74,6 +74,26 @@ public abstract record FieldRule
         public override bool Allows(Value value) => true;
     }
 
+    /// <summary>A value that a step's constructor gets.</summary>
+    public sealed record Argument : FieldRule
+    {
+        private const int MaxBytes = 16_384;
+
+        public override string Allowed =>
+            $"a number, a text, true, false, or a list of these, of at most {MaxBytes / 1024} KiB";
+
+        public override bool Allows(Value value) => IsPlain(value) && value.CalculateSize() <= MaxBytes;
+
+        private static bool IsPlain(Value value) =>
+            value.KindCase switch
+            {
+                Value.KindOneofCase.NumberValue => double.IsFinite(value.NumberValue),
+                Value.KindOneofCase.StringValue or Value.KindOneofCase.BoolValue => true,
+                Value.KindOneofCase.ListValue => value.ListValue.Values.All(IsPlain),
+                _ => false,
+            };
+    }
+
     public sealed record Truth : FieldRule
     {
         public override string Allowed => "true or false";

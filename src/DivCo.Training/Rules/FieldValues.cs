@@ -125,7 +125,7 @@ internal sealed class FieldValues(SweepSpec spec)
         IEnumerable<Value> values =
             parameter.Values.Count > 0 ? parameter.Values : [Value.ForNumber(parameter.Min), Value.ForNumber(last)];
         var allowed = values.Where(value => TrialRules.FindError(path, value) is null).Distinct().ToList();
-        return allowed is [{ HasNumberValue: true }, _, ..]
+        return allowed.Count > 1 && allowed.TrueForAll(value => value.HasNumberValue)
             ? [allowed.MinBy(value => value.NumberValue)!, allowed.MaxBy(value => value.NumberValue)!]
             : allowed;
     }

@@ -10,6 +10,9 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
 {
     public const string ImageFolder = "image-folder";
 
+    /// <summary>The rows come from the step's Python: from its method <c>load_data</c>, or from the Dataset that <c>divco.run</c> got.</summary>
+    public const string Python = "python";
+
     public static readonly IReadOnlyList<KnownDataset> All =
     [
         new("fashion-mnist", 60_000, Rules.Tasks.ClassConditional) { Classes = 10, Form = _greyClothes },
@@ -38,6 +41,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
         {
             IsMirrored = true,
         },
+        new(Python, null, Rules.Tasks.Tensors),
     ];
 
     private static DatasetForm _greyClothes => new(32, "its 28x28 images are padded to 32", 1, "its images are grey");

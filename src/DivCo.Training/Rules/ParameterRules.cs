@@ -115,14 +115,15 @@ internal static class ParameterRules
 
     private static List<Violation> CheckRange(string key, string path, FieldDescriptor field, ParameterSpec parameter)
     {
-        if (TrialFields.Get(path).Rule is not FieldRule.Range)
+        var rule = TrialFields.Get(path).Rule;
+        if (rule is not (FieldRule.Range or FieldRule.Argument))
         {
             return
             [
                 new(
                     key,
                     $"allows only certain values, not a range; use values: [...], in which each value must be "
-                        + TrialFields.Get(path).Rule.Allowed
+                        + rule.Allowed
                 ),
             ];
         }
@@ -136,7 +137,8 @@ internal static class ParameterRules
         }
 
         List<Violation> violations = [];
-        if (field.FieldType != FieldType.Double && !Distributions.IsWhole(parameter.Distribution))
+        var allowsFractions = field.FieldType == FieldType.Double || rule is FieldRule.Argument;
+        if (!allowsFractions && !Distributions.IsWhole(parameter.Distribution))
         {
             var whole =
                 parameter.Distribution == Distributions.LogUniform

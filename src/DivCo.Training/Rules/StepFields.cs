@@ -1,19 +1,21 @@
-using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Rules;
 
 /// <summary>The fields that a trial with its own step uses. All other fields belong to DivCo's step.</summary>
-public static partial class StepFields
+public static class StepFields
 {
     public const string Path = "step";
 
     /// <summary>The most updates in a step.</summary>
     public const int MaxUpdates = 16;
 
+    /// <summary>The most characters in the name of an update, a term, a number or a measure.</summary>
+    public const int MaxNameLength = 128;
+
     /// <summary>The groups in which the step chooses the names.</summary>
-    internal static readonly string[] NamedGroups = ["weights", "numbers", "optimizers"];
+    internal static readonly string[] NamedGroups = ["weights", "numbers", "optimizers", "arguments"];
 
     /// <summary>Fields of DivCo's step that set something in an own step too, each with the field that it stands for.</summary>
     internal static readonly IReadOnlyDictionary<string, string> Shorthands = new Dictionary<string, string>
@@ -34,6 +36,7 @@ public static partial class StepFields
     [
         Path,
         "batch_size",
+        "exact",
         "model.channels",
         "model.image_size",
         "model.input_channels",
@@ -50,11 +53,17 @@ public static partial class StepFields
     /// <summary>Returns true if the trials of a sweep have their own step.</summary>
     public static bool HasStep(SweepSpec spec) => spec.Trial?.HasStep == true || spec.Parameters.ContainsKey(Path);
 
+    /// <summary>Returns true if a trial's rows come from its step's Python, so that no server reads any data for it.</summary>
+    public static bool HasPythonData(TrialSpec trial) => trial.Dataset?.Name == KnownDataset.Python;
+
     /// <summary>Returns true for a name of an update, a term, a number or a metric.</summary>
-    public static bool IsName(string name) => name.Length <= 32 && IsMetric(name);
+    public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
 
     /// <summary>Returns true if a step could report a metric of this name. That of a term can include its update's.</summary>
-    internal static bool IsMetric(string name) => Name().IsMatch(name);
+    internal static bool IsMetric(string name) =>
+        !string.IsNullOrWhiteSpace(name)
+        && name.Length <= MetricNames.LossPrefix.Length + (2 * MaxNameLength) + 1
+        && !name.Any(char.IsControl);
 
     /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
     public static bool IsMeasured(SweepSpec spec, string metric) =>
@@ -74,7 +83,7 @@ public static partial class StepFields
     {
         if (IsShared(path))
         {
-            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to divco.write_pack";
+            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_pack";
         }
 
         var advice = path.Split('.') switch
@@ -82,7 +91,7 @@ public static partial class StepFields
             ["optimizer", "lr_discriminator"] => "use optimizers.NAME.lr, with the name of the network",
             ["optimizer", var field] => $"use optimizers.NAME.{field}, with the name of the network",
             ["evaluation" or "metrics", ..] => "remove it, and compute metrics in the step's method measure",
-            _ => "remove it. A step's own settings are below weights, numbers and optimizers",
+            _ => "remove it. A step's own settings are below arguments, weights, numbers and optimizers",
         };
         return $"belongs to DivCo's step, but this trial has its own; {advice}";
     }
@@ -99,11 +108,22 @@ public static partial class StepFields
             yield return new($"trial.{group}", $"has more than {ParameterPath.MaxNames} entries; remove some");
         }
 
+        foreach (var group in NamedGroups)
+        {
+            foreach (var name in named[group].OfType<string>().Distinct().Where(name => !IsMetric(name)))
+            {
+                yield return new(
+                    $"trial.{group}",
+                    $"'{Violation.Shorten(name)}' is not a valid name; use 1 to {MaxNameLength} characters, without control characters"
+                );
+            }
+        }
+
         if (space.Corners.Any(trial => trial is { Task: Tasks.Tensors, HasStep: false }))
         {
             yield return new(
                 $"trial.{Path}",
-                "is missing; only your own step can train on a pack of named tensors: name its file, or pass step= to divco.run"
+                "is missing; only your own step can train on named tensors: name it, such as train.py:Step, or pass step= to divco.run"
             );
         }
 
@@ -133,7 +153,4 @@ public static partial class StepFields
             );
         }
     }
-
-    [GeneratedRegex(@"\A[a-z][a-z0-9_]{0,69}\z")]
-    private static partial Regex Name();
 }

@@ -191,6 +191,15 @@ public static class SweepFields
             Default = new("true"),
         },
         new(
+            "resources.loaders",
+            new FieldRule.Range(0, 64),
+            "Processes of each worker that read your step's Dataset; 0: the step's own process reads it. The weights don't depend on the number."
+        )
+        {
+            Default = new("chosen by the number of free processors"),
+            OtherNames = ["dataloader_num_workers", "loader_workers"],
+        },
+        new(
             "resources.priority",
             new FieldRule.Range(-SweepLimits.MaxPriority, SweepLimits.MaxPriority),
             "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."
