@@ -33,7 +33,7 @@ internal static class DeviceCommands
             ("model", device => device.Model),
             ("memory", device => $"{device.MemoryBytes / Gibi:0} GiB"),
             ("driver", device => device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-"),
-            ("libtorch", device => device.Libtorch)
+            ("libtorch", device => device.Libtorch.Length > 0 ? device.Libtorch : "-")
         );
         foreach (var device in devices.Where(device => device.SetAside.Length > 0))
         {

@@ -35,7 +35,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
     public async Task<(SweepSpec Spec, string Id)> PrepareAsync(
         Func<string, string> createId,
-        Action<SweepSpec>? checkMachine = null
+        Func<SweepSpec, Task> checkMachine
     )
     {
         using var snapshot = new FolderSnapshot();
@@ -43,7 +43,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var written = source.Resolve();
         if (written.Errors.Count == 0)
         {
-            checkMachine?.Invoke(SweepDefaults.Apply(written.Spec));
+            await checkMachine(SweepDefaults.Apply(written.Spec));
         }
 
         var file = await CheckAsync(written);
@@ -88,12 +88,13 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     {
         // 1. Check the devices, the sweep and the images before starting a server.
         var processes = arguments.GetValue(Arguments.Processes);
-        var machine = await LocalMachine.ResolveDevicesAsync(
-            arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All,
-            terminal,
-            cancel
-        );
-        var (spec, id) = await PrepareAsync(SweepId.Create, complete => CheckMachine(complete, machine, processes));
+        var choice = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
+        var machine = choice;
+        var (spec, id) = await PrepareAsync(SweepId.Create, async complete =>
+        {
+            machine = await LocalMachine.ResolveForServersAsync(choice, StepFields.HasStep(complete), terminal, cancel);
+            CheckMachine(complete, machine, processes);
+        });
         var devices = AssignDevices(SweepDefaults.Apply(spec), machine, processes);
 
         // 2. Start the servers.
@@ -104,7 +105,13 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             terminal.WriteInfo,
             cancel
         );
-        var options = devices.Select((each, i) => CreateServer(folder, $"silo-{i}", $"{each}", i == 0));
+        var options = devices.Select(
+            (each, i) =>
+                CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
+                {
+                    IsForSteps = StepFields.HasStep(spec),
+                }
+        );
         if (devices is [{ Gpus.Count: > 0 } only] && arguments.GetValue(Arguments.Devices) is null)
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];

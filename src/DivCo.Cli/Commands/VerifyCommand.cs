@@ -38,13 +38,19 @@ internal static class VerifyCommand
             throw new CommandException(ExitCode.Usage, [.. errors]);
         }
 
-        var machine = await LocalMachine.ResolveDevicesAsync(
+        var hasStep = StepFields.HasStep(spec);
+        var machine = await LocalMachine.ResolveForServersAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
+            hasStep,
             terminal,
             cancel
         );
-        CpuInstructions.Select(hardwareClass: null); // as in a new divco run
-        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, StepFields.HasStep(spec));
+        if (machine.Gpus.Count == 0)
+        {
+            CpuInstructions.Select(hardwareClass: null); // as in a new divco run
+        }
+
+        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, hasStep);
         var kept = arguments.GetValue(VerifyArguments.Results);
         var folder = Path.GetFullPath(kept ?? Directory.CreateTempSubdirectory("divco-verify-").FullName);
         if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())
@@ -85,9 +91,11 @@ internal static class VerifyCommand
         }
 
         // 3. Compare the runs. Open the device last, because this process then keeps memory of the GPU.
-        var device = await LocalMachine.OpenDeviceAsync(machine, terminal, cancel);
+        var hardwareClass = hasStep
+            ? LocalMachine.DescribeStepClass(machine)
+            : (await LocalMachine.OpenDeviceAsync(machine, terminal, cancel)).HardwareClass;
         var differing = RunComparison.FindDifferences(results);
-        terminal.WriteReport(device.HardwareClass, results, differing);
+        terminal.WriteReport(hardwareClass, results, differing);
         if (kept is not null)
         {
             terminal.WriteInfo($"checkpoints and logs in {Display.FormatPath(folder)}");

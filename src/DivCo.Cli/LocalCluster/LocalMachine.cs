@@ -14,11 +14,13 @@ internal static class LocalMachine
     /// <summary>
     /// Returns the devices that a choice such as <c>gpu</c> selects on this machine. Looks for libtorch only if the choice may include GPUs.
     /// </summary>
+    /// <param name="forSteps">True if only steps in Python will use the devices. libtorch then doesn't matter.</param>
     /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used. The message says why.</exception>
     public static async Task<DeviceChoice> ResolveDevicesAsync(
         DeviceChoice choice,
         Terminal terminal,
-        CancellationToken cancel
+        CancellationToken cancel,
+        bool forSteps = false
     )
     {
         if (!choice.DependsOnGpus || (!choice.NeedsGpus && !GpuDriver.SeemsInstalled))
@@ -26,7 +28,7 @@ internal static class LocalMachine
             return choice.Resolve(0, Environment.ProcessorCount);
         }
 
-        var (devices, unused, error) = await FindAsync(choice, cancel);
+        var (devices, unused, error) = await FindAsync(choice, cancel, forSteps);
         if (error is not null && choice.NeedsGpus)
         {
             throw new CommandException(ExitCode.Usage, $"--devices {choice}: {error}");
@@ -39,6 +41,24 @@ internal static class LocalMachine
 
         var gpus = devices.Select(device => device.Gpu?.Number).OfType<int>().ToList();
         return gpus.Count > 0 ? DeviceChoice.Cuda(gpus) : choice.Resolve(0, Environment.ProcessorCount);
+    }
+
+    /// <summary>Like <see cref="ResolveDevicesAsync"/>, but also checks that servers on this machine can train the sweep.</summary>
+    /// <param name="hasStep">True if the sweep's step runs in Python.</param>
+    /// <exception cref="CommandException">The GPUs can't be used, or a built-in task has no libtorch.</exception>
+    public static async Task<DeviceChoice> ResolveForServersAsync(
+        DeviceChoice choice,
+        bool hasStep,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        if (!hasStep && !choice.IsSimulated && TorchInstallation.FindProblem() is { } problem)
+        {
+            throw new CommandException(ExitCode.Usage, problem);
+        }
+
+        return await ResolveDevicesAsync(choice, terminal, cancel, hasStep);
     }
 
     /// <summary>Returns the first device of a choice, for a command that computes by itself. With <c>all</c>, that's a GPU if there is one.</summary>
@@ -55,6 +75,13 @@ internal static class LocalMachine
             () => DeviceSlot.FindOnThisMachine(first).Devices[0].Gpu?.Open() ?? ComputeDevice.Cpu,
             cancel
         );
+    }
+
+    /// <summary>Returns the hardware class that the first of the resolved devices has for steps in Python.</summary>
+    public static string DescribeStepClass(DeviceChoice devices)
+    {
+        var first = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0];
+        return StepHardware.DescribeClass(first.Gpu?.Hardware);
     }
 
     /// <summary>
@@ -91,15 +118,20 @@ internal static class LocalMachine
         where reason is not null && !chosen.Gpus.Contains(gpu.Number)
         select $"not using cuda:{gpu.Number}: {reason}";
 
-    public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel) =>
-        (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel)).Gpus.Count > 0;
+    public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel, bool forSteps = false) =>
+        (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, forSteps)).Gpus.Count > 0;
 
     /// <summary>Finds the devices of a choice, and prints nothing.</summary>
-    public static async Task<FoundDevices> FindAsync(DeviceChoice choice, CancellationToken cancel)
+    public static async Task<FoundDevices> FindAsync(
+        DeviceChoice choice,
+        CancellationToken cancel,
+        bool forSteps = false
+    )
     {
         try
         {
-            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice), cancel).WaitAsync(_timeout, cancel);
+            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice, forSteps), cancel)
+                .WaitAsync(_timeout, cancel);
         }
         catch (TimeoutException)
         {

@@ -18,6 +18,9 @@ internal sealed record LocalServerOptions(string? Executable, string Name, Resul
     /// <summary>Port of the gradient exchange. 0 for any free port.</summary>
     public int ExchangePort { get; init; }
 
+    /// <summary>True if the server only trains steps in Python, and so loads no libtorch.</summary>
+    public bool IsForSteps { get; init; }
+
     /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
     public int? StopAfterStep { get; init; }
 

@@ -69,6 +69,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
+            .. options.IsForSteps ? ["--steps-only"] : (string[])[],
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };

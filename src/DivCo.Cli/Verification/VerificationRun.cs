@@ -5,6 +5,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cli.Verification;
@@ -61,6 +62,7 @@ internal sealed class VerificationRun(
                 (devices, i) =>
                     new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")
                     {
+                        IsForSteps = StepFields.HasStep(spec),
                         StopAfterStep = stage.StopAfter,
                         // Kill the process in the middle of a gradient exchange, when some ranks may finish the update and others can't.
                         KillPoint =

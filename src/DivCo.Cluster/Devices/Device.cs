@@ -3,7 +3,7 @@ namespace DivCo.Cluster.Devices;
 /// <summary>One device as its silo announces it.</summary>
 /// <param name="Id">Id such as silo-a/cpu0. Also the key of its worker grain.</param>
 /// <param name="Silo">Name of the silo that has the device.</param>
-/// <param name="HardwareClass">Devices of one hardware class compute equal results bit for bit. A trial uses devices of only one class.</param>
+/// <param name="HardwareClass">Devices of one hardware class compute equal results bit for bit. A trial uses devices of only one class. This is the class for the built-in tasks; it's empty if the device can't train them.</param>
 /// <param name="Exchange">Address at which the silo receives gradients.</param>
 /// <param name="Incarnation">Random id of the silo's process, which changes with every restart.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
@@ -20,6 +20,12 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
 
     public string Libtorch { get; init; } = "";
 
+    /// <summary>The hardware class for trials whose step runs in Python. Empty while the device <see cref="IsUntested"/>.</summary>
+    public string StepHardwareClass { get; init; } = "";
+
+    /// <summary>Why the device's server can't train the built-in tasks, and what to do. Null if it can.</summary>
+    public string? WithoutLibtorch { get; init; }
+
     /// <summary>Why the device gets no trials now. Null if it's usable.</summary>
     public string? SetAside { get; init; }
 
@@ -28,6 +34,10 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
 
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>
     public long TakenBytes { get; init; }
+
+    /// <summary>Returns the hardware class for one kind of trial. Empty if the device can't train it.</summary>
+    /// <param name="hasStep">True if the trial's step runs in Python.</param>
+    public string GetClass(bool hasStep) => hasStep ? StepHardwareClass : HardwareClass;
 
     /// <summary>Returns true for the same device in the same process. Its state changes from one announcement to the next, and doesn't count.</summary>
     public bool Equals(Device? other) =>

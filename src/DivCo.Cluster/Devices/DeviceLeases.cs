@@ -41,7 +41,7 @@ internal static class DeviceLeases
         // A trial further ahead claims every class that it can use.
         foreach (var ahead in waiting.TakeWhile(waiter => waiter.TrialId != trialId))
         {
-            classes.RemoveAll(ahead.FindClasses(usable, sizes).Contains);
+            classes.RemoveAll(ahead.FindClaims(usable, sizes, requester.HasStep).Contains);
             if (classes.Count == 0)
             {
                 return new LeaseDecision(
@@ -54,13 +54,13 @@ internal static class DeviceLeases
         // Choose the hardware class that can provide the most devices, up to the wanted number. If several classes can provide the same number,
         // choose the class with the fewest free devices.
         var isContested = waiting.Any(waiter =>
-            waiter.TrialId != trialId && waiter.FindClasses(usable, sizes).Any(classes.Contains)
+            waiter.TrialId != trialId && waiter.FindClaims(usable, sizes, requester.HasStep).Any(classes.Contains)
         );
         var wanted = isContested ? min : max;
-        var suitable = requester.Needs.FindSuitable(usable, min);
+        var suitable = requester.Needs.FindSuitable(usable, min, requester.HasStep);
         var free = classes
-            .Where(name => LeaseGrowth.FindShortLease(state, usable, name) is null)
-            .Select(name => suitable.Where(device => device.HardwareClass == name))
+            .Where(name => LeaseGrowth.FindShortLease(state, usable, name, requester.HasStep) is null)
+            .Select(name => suitable.Where(device => device.GetClass(requester.HasStep) == name))
             .Select(all => FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, requester.IsExclusive)))
             .Where(devices => devices.Count >= min)
             .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
@@ -76,7 +76,8 @@ internal static class DeviceLeases
                 lease.TrialId + (lease.IsExclusive ? " (must run alone)" : "")
             );
             var holders = string.Join(", ", names.Order(StringComparer.Ordinal));
-            var ofClass = requester.HardwareClass is not null && sizes.Count > 1 ? " of its hardware class" : "";
+            var hasSeveral = CountByClass(usable, requester.HasStep).Count > 1;
+            var ofClass = requester.HardwareClass is not null && hasSeveral ? " of its hardware class" : "";
             return new LeaseDecision(
                 null,
                 $"waiting for {Count(min, "free ")}{ofClass}; {leased} of {usable.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
@@ -84,7 +85,12 @@ internal static class DeviceLeases
         }
 
         var chosen = Choose(free, wanted);
-        var lease = new Lease(trialId, state.LastToken + 1, chosen) { Min = min, IsExclusive = requester.IsExclusive };
+        var lease = new Lease(trialId, state.LastToken + 1, chosen)
+        {
+            Min = min,
+            IsExclusive = requester.IsExclusive,
+            HasStep = requester.HasStep,
+        };
         return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
     }
 
@@ -157,8 +163,16 @@ internal static class DeviceLeases
         return [.. announced.Where(device => device.SetAside is null || leased.Contains(device))];
     }
 
-    public static Dictionary<string, int> CountByClass(IEnumerable<Device> devices) =>
-        devices.CountBy(device => device.HardwareClass).ToDictionary();
+    /// <summary>Counts the devices that can train one kind of trial, by their hardware class for it.</summary>
+    /// <param name="hasStep">True for trials whose step runs in Python.</param>
+    public static Dictionary<string, int> CountByClass(IEnumerable<Device> devices, bool hasStep = false) =>
+        devices.CountBy(device => device.GetClass(hasStep)).Where(size => size.Key != "").ToDictionary();
+
+    /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
+    public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
+        devices.FirstOrDefault(device => device.WithoutLibtorch is not null) is { } limited
+            ? $"server {limited.Silo} only trains steps in Python: {limited.WithoutLibtorch}"
+            : null;
 
     /// <summary>Explains the wait of a trial for which the whole cluster has too few devices.</summary>
     private static LeaseDecision ExplainShortage(
@@ -167,15 +181,18 @@ internal static class DeviceLeases
         IReadOnlyCollection<Device> usable
     )
     {
-        var suitable = waiter.Needs.FindSuitable(usable, waiter.Min);
-        var sizes = CountByClass(suitable);
+        var suitable = waiter.FindSuitable(usable);
+        var sizes = CountByClass(suitable, waiter.HasStep);
         var absent = announced
             .Except(suitable)
             .FirstOrDefault(device =>
-                device.IsUntested || device.HardwareClass == (waiter.HardwareClass ?? device.HardwareClass)
+                device.IsUntested
+                || waiter.HardwareClass is null
+                || device.GetClass(waiter.HasStep) == waiter.HardwareClass
             );
         var why = absent switch
         {
+            null when !waiter.HasStep && ExplainWithoutLibtorch(announced) is { } limit => $"; {limit}",
             null => "",
             { SetAside: { } reason } => $"; {absent.Id} is set aside: {reason}",
             _ =>

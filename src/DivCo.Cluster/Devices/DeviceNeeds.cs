@@ -16,7 +16,7 @@ public sealed record DeviceNeeds
 
     /// <summary>Returns the devices that the trial may get.</summary>
     /// <param name="min">The smallest number of devices that the trial can train on.</param>
-    internal IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> devices, int min)
+    internal IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> devices, int min, bool hasStep)
     {
         if (AreNone)
         {
@@ -26,9 +26,9 @@ public sealed record DeviceNeeds
         var roomy = devices
             .Where(device => device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= RoomBytes)
             .ToList();
-        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)));
+        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), hasStep);
         return roomy.FindAll(device =>
-            !Suspects.Contains(device.Id) || others.GetValueOrDefault(device.HardwareClass) < min
+            !Suspects.Contains(device.Id) || others.GetValueOrDefault(device.GetClass(hasStep)) < min
         );
     }
 }

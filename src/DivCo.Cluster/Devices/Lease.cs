@@ -18,10 +18,16 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     /// <summary>True if no other trial gets devices on the servers of this lease.</summary>
     public bool IsExclusive { get; init; }
 
+    /// <inheritdoc cref="WaitingTrial.HasStep"/>
+    public bool HasStep { get; init; }
+
     /// <summary>
     /// True if the lease has lost so many devices that the trial can't train. The remaining devices are idle until the lost devices are replaced.
     /// </summary>
     public bool IsShort => Devices.Count < Min;
+
+    /// <summary>Returns the hardware class that all devices of the lease have for its trial.</summary>
+    public string GetClass() => Devices[0].GetClass(HasStep);
 
     /// <summary>Returns true for every token that this lease has had, because the trial might not know the newest token yet.</summary>
     public bool IsHeldBy(long token) => token >= First && token <= Token;

@@ -29,12 +29,12 @@ internal static class LeaseGrowth
 
         // A restarted silo announces its devices with the same ids but a new incarnation. Replace the old devices in the lease with the new ones.
         // A device that comes back with another hardware class counts as lost, and so does one that is set aside or no longer suits the trial.
-        var hardware = held.Devices[0].HardwareClass;
+        var hardware = held.GetClass();
         var usable = DeviceLeases.FindUsable(state, announced);
-        var suitable = (needs ?? DeviceNeeds.None).FindSuitable(usable, held.Min);
+        var suitable = (needs ?? DeviceNeeds.None).FindSuitable(usable, held.Min, held.HasStep);
         var all = suitable
             .Union(usable.Intersect(held.Devices))
-            .Where(device => device.HardwareClass == hardware)
+            .Where(device => device.GetClass(held.HasStep) == hardware)
             .ToList();
         var present = all.ToDictionary(device => device.Id);
         List<string> lost =
@@ -56,9 +56,12 @@ internal static class LeaseGrowth
         var free = DeviceLeases.FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, exclusive));
         var sizes = DeviceLeases.CountByClass(usable);
         var waiter = waiting.FirstOrDefault(other =>
-            other.TrialId != trialId && other.FindClasses(usable, sizes).Contains(hardware)
+            other.TrialId != trialId && other.FindClaims(usable, sizes, held.HasStep).Contains(hardware)
         );
-        var older = FindShortLease(state, usable, hardware) is { } first && first.TrialId != trialId ? first : null;
+        var older =
+            FindShortLease(state, usable, hardware, held.HasStep) is { } first && first.TrialId != trialId
+                ? first
+                : null;
 
         if (lease.IsShort)
         {
@@ -71,7 +74,10 @@ internal static class LeaseGrowth
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
             var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
-            if (all.Count < lease.Min && sizes.Values.Any(size => size >= lease.Min))
+            if (
+                all.Count < lease.Min
+                && DeviceLeases.CountByClass(usable, held.HasStep).Values.Any(size => size >= lease.Min)
+            )
             {
                 // Back in the queue, the trial can take the other class, or ask its user.
                 return GiveUp("too few of their hardware class are left");
@@ -121,17 +127,15 @@ internal static class LeaseGrowth
     /// Returns the oldest lease that has fewer devices than its minimum. Only considers leases of this hardware class, and skips those that need more
     /// devices than the cluster has.
     /// </summary>
+    /// <param name="hasStep">True if the class is one for steps in Python.</param>
     public static Lease? FindShortLease(
         DevicePoolState state,
         IReadOnlyCollection<Device> announced,
-        string hardwareClass
-    )
-    {
-        var size = announced.Count(device => device.HardwareClass == hardwareClass);
-        return state
-            .Leases.Values.Where(lease =>
-                lease.IsShort && lease.Min <= size && lease.Devices[0].HardwareClass == hardwareClass
-            )
+        string hardwareClass,
+        bool hasStep
+    ) =>
+        state
+            .Leases.Values.Where(lease => lease.IsShort && lease.Devices[0].GetClass(hasStep) == hardwareClass)
+            .Where(lease => lease.Min <= announced.Count(device => device.GetClass(lease.HasStep) == lease.GetClass()))
             .MinBy(lease => lease.First);
-    }
 }

@@ -17,6 +17,9 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <summary>True if the trial needs servers that no other trial uses.</summary>
     public bool IsExclusive { get; init; }
 
+    /// <summary>True if the trial's step runs in Python. Devices have another hardware class for such trials.</summary>
+    public bool HasStep { get; init; }
+
     /// <summary>Hardware class on which the trial has trained so far. Null if it hasn't begun.</summary>
     public string? HardwareClass { get; init; }
 
@@ -28,10 +31,10 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     public string Sweep { get; init; } = SweepOf(TrialId);
 
     /// <summary>Returns the hardware classes on which the trial may train, in ordinal order.</summary>
-    /// <param name="sizes">Number of the usable devices, by hardware class.</param>
+    /// <param name="sizes">Number of the usable devices, by their class for the built-in tasks.</param>
     public List<string> FindClasses(IReadOnlyCollection<Device> usable, IReadOnlyDictionary<string, int> sizes)
     {
-        sizes = Needs.AreNone ? sizes : DeviceLeases.CountByClass(Needs.FindSuitable(usable, Min));
+        sizes = Needs.AreNone && !HasStep ? sizes : DeviceLeases.CountByClass(FindSuitable(usable), HasStep);
         if (HardwareClass is { } own && sizes.GetValueOrDefault(own) >= Min)
         {
             return [own];
@@ -42,10 +45,31 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
             : [];
     }
 
+    /// <summary>Like <see cref="FindClasses"/>, but returns the classes that the same devices have for another trial.</summary>
+    /// <param name="hasStep">True if the other trial's step runs in Python.</param>
+    public List<string> FindClaims(
+        IReadOnlyCollection<Device> usable,
+        IReadOnlyDictionary<string, int> sizes,
+        bool hasStep
+    )
+    {
+        var own = FindClasses(usable, sizes);
+        if (hasStep == HasStep)
+        {
+            return own;
+        }
+
+        var claimed = usable.Where(device => own.Contains(device.GetClass(HasStep)));
+        return [.. claimed.Select(device => device.GetClass(hasStep)).Distinct()];
+    }
+
+    /// <summary>Returns the devices that the trial needn't stay away from.</summary>
+    public IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> usable) =>
+        Needs.FindSuitable(usable, Min, HasStep);
+
     /// <summary>Returns true if a lease that the trial got for an earlier request also serves this one.</summary>
     public bool IsServedBy(Lease lease) =>
-        lease.Min == Min
-        && (HardwareClass is null || AcceptsOtherClass || lease.Devices[0].HardwareClass == HardwareClass);
+        lease.Min == Min && (HardwareClass is null || AcceptsOtherClass || lease.GetClass() == HardwareClass);
 
     public static string SweepOf(string trialId) => trialId[..Math.Max(0, trialId.LastIndexOf('/'))];
 

@@ -19,7 +19,8 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
     /// Finds the devices of this machine that the user chose with --devices. Queries GPUs and libtorch only if the choice depends on them.
     /// If the choice lists GPUs, all others are hidden from this process. Otherwise, free GPUs come first.
     /// </summary>
-    public static FoundDevices FindOnThisMachine(DeviceChoice choice)
+    /// <param name="forSteps">True if only steps in Python will use the devices. libtorch then doesn't matter.</param>
+    public static FoundDevices FindOnThisMachine(DeviceChoice choice, bool forSteps = false)
     {
         if (!choice.DependsOnGpus)
         {
@@ -28,9 +29,14 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
 
         try
         {
-            var libtorch = TorchInstallation.Current;
+            var libtorch = forSteps ? null : TorchInstallation.Current;
             var driver = GpuDriver.Start(choice.Gpus);
-            var found = Resolve(choice, driver, libtorch.Cuda, $"{libtorch}", Environment.ProcessorCount);
+            var found = Resolve(
+                choice,
+                driver,
+                libtorch is null ? driver.Missing : ExplainUnusable(driver, libtorch.Cuda, $"{libtorch}"),
+                Environment.ProcessorCount
+            );
             if (choice.IsDefinite)
             {
                 return found;
@@ -57,14 +63,16 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
         Version? libtorchCuda,
         string libtorch,
         int cores
-    )
+    ) => Resolve(choice, driver, ExplainUnusable(driver, libtorchCuda, libtorch), cores);
+
+    /// <param name="unusable">Why the machine's GPUs can't be used. Null if they can.</param>
+    private static FoundDevices Resolve(DeviceChoice choice, GpuDriver driver, string? unusable, int cores)
     {
         if (!choice.DependsOnGpus)
         {
             return new(Threads(choice.Resolve(0, cores)));
         }
 
-        var unusable = ExplainUnusable(driver, libtorchCuda, libtorch);
         if (choice.NeedsGpus && unusable is not null)
         {
             return FoundDevices.None($"{unusable}. To train without GPUs, use --devices cpu");

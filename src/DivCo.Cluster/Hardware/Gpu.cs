@@ -24,12 +24,19 @@ internal sealed record Gpu(
     public string Hardware =>
         $"{Model} sm_{ComputeCapability.Major}{ComputeCapability.Minor} {Multiprocessors} multiprocessors";
 
+    /// <summary>The children of this process that compute on this GPU. Their memory doesn't count as that of other programs.</summary>
+    public GpuChildren Children => GpuChildren.For(Id);
+
     /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
     public ComputeDevice Open() => ComputeDevice.OpenGpu(Number, Hardware, Index);
 
     /// <summary>Returns the memory that other programs hold. 0 if the driver doesn't say, or if it's so little that it may be CUDA's own.</summary>
     /// <param name="opened">Null if this process hasn't opened the GPU.</param>
-    public long ReadTakenBytes(ComputeDevice? opened = null)
+    public long ReadTakenBytes(ComputeDevice? opened = null) => Children.FindTakenBytes(() => ReadOthers(opened));
+
+    public override string ToString() => $"cuda:{Number} ({Model})";
+
+    private long ReadOthers(ComputeDevice? opened)
     {
         // A trial may allocate or free memory between the reads.
         var before = opened?.ReservedBytes ?? 0;
@@ -37,6 +44,4 @@ internal sealed record Gpu(
         var taken = used - Math.Max(before, opened?.ReservedBytes ?? 0);
         return taken > Math.Min(2L << 30, MemoryBytes / 4) ? taken : 0;
     }
-
-    public override string ToString() => $"cuda:{Number} ({Model})";
 }

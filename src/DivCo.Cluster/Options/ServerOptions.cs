@@ -55,6 +55,9 @@ internal sealed record ServerOptions
     /// </summary>
     public string? UnusedGpus { get; init; }
 
+    /// <summary>Why this server's devices only train steps in Python, and what to do about it. Null if they train the built-in tasks too.</summary>
+    public string? WithoutLibtorch { get; init; }
+
     /// <summary>The address on which the API, the gradient exchange and the silo listen.</summary>
     public required IPAddress Listen { get; init; }
 

@@ -1,6 +1,7 @@
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Options;
 
@@ -24,8 +25,11 @@ internal static class ServerOptionsRules
                 && (tokens is not null || settings.Role == ServerRole.Silo || settings.Job is not null)
         );
         var ports = ServerPorts.Choose(configuration, addresses);
+        var withoutLibtorch = isForHere ? ExplainWithoutLibtorch(settings) : null;
         var (devices, unusedGpus) =
-            settings.Role == ServerRole.Gateway ? ([], null) : DevicesOf(configuration, isForHere);
+            settings.Role == ServerRole.Gateway
+                ? ([], null)
+                : DevicesOf(configuration, isForHere, forSteps: withoutLibtorch is not null);
         var simulation = Simulation.Read(configuration);
         Func<string, string> own = simulation is null ? folder => folder : Simulation.FolderIn;
         var results =
@@ -45,6 +49,7 @@ internal static class ServerOptionsRules
             Results = results,
             Devices = devices,
             UnusedGpus = unusedGpus,
+            WithoutLibtorch = withoutLibtorch,
             Simulation = simulation,
             Listen = addresses.Listen,
             Advertise = addresses.Advertise,
@@ -170,9 +175,31 @@ internal static class ServerOptionsRules
         }
     }
 
+    /// <inheritdoc cref="ServerOptions.WithoutLibtorch"/>
+    private static string? ExplainWithoutLibtorch(ServerSettings settings)
+    {
+        var choice = DeviceChoice.ParseForServer(settings.Devices);
+        if (
+            settings.Role == ServerRole.Gateway
+            || choice is null or { IsSimulated: true } or { IsDefinite: true, Count: 0 }
+        )
+        {
+            return null;
+        }
+
+        if (settings.StepsOnly)
+        {
+            return "it was started with --steps-only; start it without this option";
+        }
+
+        // A user who has named a libtorch wants it, so an error in that name ends the server.
+        return TorchInstallation.IsNamed ? null : TorchInstallation.FindProblem();
+    }
+
     private static (IReadOnlyList<DeviceSlot> Devices, string? UnusedGpus) DevicesOf(
         ServerConfiguration configuration,
-        bool isForHere
+        bool isForHere,
+        bool forSteps
     )
     {
         if (DeviceChoice.ParseForServer(configuration.Settings.Devices) is not { } choice)
@@ -181,12 +208,15 @@ internal static class ServerOptionsRules
             return ([], null);
         }
 
-        var (devices, unused, error) = isForHere ? DeviceSlot.FindOnThisMachine(choice) : new FoundDevices([]);
+        var (devices, unused, error) = isForHere
+            ? DeviceSlot.FindOnThisMachine(choice, forSteps)
+            : new FoundDevices([]);
         if (error is not null)
         {
             configuration.AddError(nameof(ServerSettings.Devices), error);
         }
 
-        return (devices, unused);
+        var hasGpusForSteps = unused is not null && !forSteps && GpuDriver.Start([]).Missing is null;
+        return (devices, hasGpusForSteps ? $"{unused}; steps in Python can use them with --steps-only" : unused);
     }
 }

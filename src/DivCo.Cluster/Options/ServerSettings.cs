@@ -38,6 +38,11 @@ internal sealed class ServerSettings
     )]
     public string Devices { get; init; } = "all";
 
+    [Description(
+        "Train only steps in Python: load no libtorch, and leave the GPUs to the steps' own PyTorch (default: only if there is no libtorch)"
+    )]
+    public bool StepsOnly { get; init; }
+
     [Description("Duration of a step on simulated devices (default: 1ms)")]
     public string? SimStep { get; init; }
 

@@ -125,7 +125,7 @@ internal static class Server
 
     private static async Task LoadLibTorch(ServerOptions options)
     {
-        if (options.Devices.Count > 0 && options.Simulation is null)
+        if (options is { Devices.Count: > 0, Simulation: null, WithoutLibtorch: null })
         {
             await TorchRuntime.InitialiseAsync();
         }
@@ -186,6 +186,11 @@ internal static class Server
                 "The devices are simulated: no model is trained, and a step takes {Step} ms",
                 simulation.Step.TotalMilliseconds
             );
+        }
+
+        if (options is { WithoutLibtorch: { } cause, Settings.StepsOnly: false })
+        {
+            log.LogWarning("This server only trains steps in Python, and no built-in tasks: {Reason}", cause);
         }
 
         if (options.UnusedGpus is { } unused)
@@ -342,12 +347,12 @@ internal static class Server
 
         builder.Services.AddGradientExchange();
         builder.Services.AddSingleton<LocalDevices>();
-        builder.Services.AddSingleton<Func<LocalDevice, ComputeDevice?, TrainingSession>>(services =>
-            (device, compute) =>
+        builder.Services.AddSingleton<Func<LocalDevice, TrainingSession>>(services =>
+            device =>
                 ActivatorUtilities.CreateInstance<TrainingSession>(
                     services,
                     device.Device,
-                    CreateTrialFactory(services, device, compute, options.Simulation)
+                    CreateTrialFactory(services, device, options.Simulation)
                 )
         );
         builder.Services.AddSingleton<ActiveSilos>();
@@ -373,12 +378,11 @@ internal static class Server
     private static Func<WorkerTicket, WorkerTrial> CreateTrialFactory(
         IServiceProvider services,
         LocalDevice owner,
-        ComputeDevice? device,
         Simulation? simulation
     ) =>
-        device is null
-            ? ticket => ActivatorUtilities.CreateInstance<SimulatedTrial>(services, ticket, simulation!)
-            : ticket => ActivatorUtilities.CreateInstance<DeviceTrial>(services, ticket, device, owner);
+        simulation is not null
+            ? ticket => ActivatorUtilities.CreateInstance<SimulatedTrial>(services, ticket, simulation)
+            : ticket => ActivatorUtilities.CreateInstance<DeviceTrial>(services, ticket, owner.Compute!, owner);
 
     /// <summary>Adds the Orleans client of a gateway. A gateway has no grains of its own, and calls the grains of the silos.</summary>
     private static void AddClient(

@@ -118,6 +118,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             WasInterrupted = state.WasInterrupted,
             Needs = state.Faults.Needs,
             IsExclusive = state.Crashes.IsLastTry,
+            HasStep = state.Order.Trial.HasStep,
             HardwareClass = HardwareClass,
             AcceptsOtherClass = state.Order.Inexact,
         };
@@ -126,7 +127,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     public TrialView CreateView(TrialState state, LeaseDecision answer, DateTimeOffset now)
     {
         var order = state.Order!;
-        if (On(answer.Lease?.Devices[0].HardwareClass ?? answer.OtherClass, order) is { Problem: not null } blocked)
+        if (On(answer.Lease?.GetClass() ?? answer.OtherClass, order) is { Problem: not null } blocked)
         {
             return TrialView.Blocked(blocked, now);
         }

@@ -76,9 +76,7 @@ internal sealed class TrialEnvironment(
             return same;
         }
 
-        var resume = found is null
-            ? null
-            : ResumePoint.Choose(state, found).On(state.Lease?.Devices[0].HardwareClass, order);
+        var resume = found is null ? null : ResumePoint.Choose(state, found).On(state.Lease?.GetClass(), order);
         if (resume is { Problem: not null })
         {
             return TrialView.Blocked(resume, now);

@@ -54,6 +54,9 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <exception cref="TorchUnusableException">No suitable libtorch was found.</exception>
     public static TorchInstallation Current => _found.Value;
 
+    /// <summary>True if the user has chosen a libtorch with <see cref="Variable"/>.</summary>
+    public static bool IsNamed => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Variable));
+
     /// <summary>The link to the libtorch that <c>divco install-torch</c> has installed for this user.</summary>
     public static string PrivateFolder =>
         Path.Combine(
@@ -73,6 +76,20 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// library first, which may be too old.
     /// </summary>
     internal string? CppLibrary => Directory.EnumerateFiles(Folder, "libstdc++.so.6").FirstOrDefault();
+
+    /// <summary>Returns why there is no <see cref="Current"/> libtorch, and what to do. Null if there is one.</summary>
+    public static string? FindProblem()
+    {
+        try
+        {
+            _ = Current;
+            return null;
+        }
+        catch (TorchUnusableException e)
+        {
+            return e.Message;
+        }
+    }
 
     /// <param name="named">The value of <see cref="Variable"/>. Null or empty if it isn't set.</param>
     /// <param name="own">The folder in which the DivCo installation would have its own libtorch. The folder doesn't have to exist.</param>

@@ -21,7 +21,7 @@ internal static class MachineReport
         var (libtorch, missing) = await Computation.RunAsync(Find, cancel);
         var obstacles = FindProblems(driver, libtorch, missing).ToList();
         var unusable = obstacles.FirstOrDefault();
-        var code = libtorch is null ? ExitCode.Failed : ExitCode.Ok;
+        var code = libtorch is null && TorchInstallation.IsNamed ? ExitCode.Failed : ExitCode.Ok;
         if (obstacles.Count == 0)
         {
             // This machine can train on GPUs. Still report problems that affect only some of them.
@@ -47,9 +47,18 @@ internal static class MachineReport
 
         terminal.Out.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
         terminal.Out.WriteLine($"driver  {(driver.Cuda is { } cuda ? $"runs CUDA up to {cuda}" : "none")}");
-        if (libtorch is null)
+        if (libtorch is null && TorchInstallation.IsNamed)
         {
             throw new TorchUnusableException(string.Join('\n', obstacles));
+        }
+
+        if (libtorch is null)
+        {
+            terminal.Out.WriteLine($"torch   none for the built-in tasks: {missing}");
+            terminal.Out.WriteLine(
+                $"steps in Python need only their own PyTorch; for them, --devices all uses {(driver.Missing is null ? "the GPUs" : $"CPU threads: {driver.Missing}")}"
+            );
+            return code;
         }
 
         terminal.Out.WriteLine($"torch   {libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}");
@@ -57,6 +66,11 @@ internal static class MachineReport
         if (unusable is not null && CpuInstructions.Advice is { } advice)
         {
             terminal.Out.WriteLine(advice);
+        }
+
+        if (unusable is not null && driver.Missing is null)
+        {
+            terminal.Out.WriteLine("steps in Python use the GPUs anyway, with their own PyTorch");
         }
 
         if (obstacles.Count > 0)

@@ -25,7 +25,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             {
                 Id = use.Device.Id,
                 Silo = use.Device.Silo,
-                HardwareClass = use.Device.HardwareClass,
+                HardwareClass = use.Device.GetClass(hasStep: use.Device.WithoutLibtorch is not null),
                 TrialId = use.TrialId ?? "",
                 ExchangeAddress = use.Device.Exchange.ToString(),
                 Model = use.Device.Model,

@@ -41,6 +41,7 @@ internal sealed class SweepAdmission(
     )
     {
         Refuse(SweepSpecRules.Check(spec));
+        await CheckDevices(spec);
 
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
         var isOwner = AccessGate.CallerOf(context.GetHttpContext()).IsOwner;
@@ -72,6 +73,25 @@ internal sealed class SweepAdmission(
         catch (DatasetException e)
         {
             throw ApiErrors.Refused(e.Message);
+        }
+    }
+
+    /// <summary>Refuses a built-in task if the cluster has devices, but only for steps in Python. Its trials would wait for ever.</summary>
+    /// <exception cref="RpcException">No device can train the sweep.</exception>
+    public async Task CheckDevices(SweepSpec spec)
+    {
+        if (StepFields.HasStep(spec))
+        {
+            return;
+        }
+
+        var devices = (await grains.GetGrain<IDevicePoolGrain>(0).List()).Select(use => use.Device).ToList();
+        if (
+            devices.TrueForAll(device => device.WithoutLibtorch is not null)
+            && DeviceLeases.ExplainWithoutLibtorch(devices) is { } reason
+        )
+        {
+            throw ApiErrors.Refused($"a trial without trial.step needs libtorch, but {reason}");
         }
     }
 

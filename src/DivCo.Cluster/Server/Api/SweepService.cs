@@ -140,9 +140,15 @@ internal sealed class SweepService(
 
     public override async Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
-        var change = await Change(request.Id, context, (coordinator, trial) =>
-            coordinator.Resume(trial, Traces.Current, request.Inexact, request.Fresh)
-        );
+        var change = await Change(request.Id, context, async (coordinator, trial) =>
+        {
+            if (await coordinator.Get(withTrials: false) is { Status.State: not State.Succeeded } sweep)
+            {
+                await _admission.CheckDevices(sweep.Spec);
+            }
+
+            return await coordinator.Resume(trial, Traces.Current, request.Inexact, request.Fresh);
+        });
         return change.Sweep!;
     }
 

@@ -174,6 +174,7 @@ internal sealed class ReuseSearch(
         [
             .. (await grains.GetGrain<IDevicePoolGrain>(0).List())
                 .Select(use => use.Device)
+                .Where(device => device.WithoutLibtorch is null)
                 .DistinctBy(device => device.HardwareClass),
         ];
 

@@ -8,12 +8,12 @@ using DivCo.Training.Torch;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>One device of this process, which is usable or set aside. Only GPUs are ever set aside; <see cref="GpuHistory"/> has the rules.</summary>
-/// <param name="openSession">Creates the device's session. Its second argument is null if the device is simulated.</param>
+/// <param name="openSession">Creates the device's session.</param>
 internal sealed class LocalDevice(
     DeviceSlot slot,
     string incarnation,
     ServerOptions options,
-    Func<LocalDevice, ComputeDevice?, TrainingSession> openSession,
+    Func<LocalDevice, TrainingSession> openSession,
     TimeProvider time,
     ILogger log
 )
@@ -22,7 +22,6 @@ internal sealed class LocalDevice(
     private const int LongestTestSeconds = 90;
 
     private volatile GpuHistory _history = new();
-    private ComputeDevice? _compute;
 
     /// <summary>The device as the server announces it now.</summary>
     public Device Device { get; private set; } =
@@ -31,7 +30,8 @@ internal sealed class LocalDevice(
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
             MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
             Driver = slot.Gpu?.Driver ?? "",
-            Libtorch = options.Simulation is null ? TorchInstallation.Current.Version : "",
+            Libtorch = UsesLibtorch(options) ? TorchInstallation.Current.Version : "",
+            WithoutLibtorch = options.WithoutLibtorch,
             IsUntested = true,
         };
 
@@ -40,13 +40,20 @@ internal sealed class LocalDevice(
 
     public Gpu? Gpu => slot.Gpu;
 
+    /// <summary>The device in libtorch, for the built-in tasks. Null if the server has no libtorch, or hasn't tested the device.</summary>
+    public ComputeDevice? Compute { get; private set; }
+
+    /// <summary>The hardware class of the trials whose step runs in Python.</summary>
+    public string StepHardwareClass { get; } =
+        options.Simulation is null ? StepHardware.DescribeClass(slot.Gpu?.Hardware) : Simulation.Name;
+
     /// <summary>Tests the device at the server's start. If a GPU fails in a way that may affect the others, ends the process to get a new one.</summary>
     /// <returns>Why libtorch can't use this GPU, if waiting won't help. Otherwise null.</returns>
     public string? Start()
     {
         if (Gpu is null)
         {
-            Use(options.Simulation is null ? ComputeDevice.Cpu : null);
+            Use(UsesLibtorch(options) ? ComputeDevice.Cpu : null);
             return null;
         }
 
@@ -93,7 +100,7 @@ internal sealed class LocalDevice(
     }
 
     /// <inheritdoc cref="Gpu.ReadTakenBytes" path="/summary"/>
-    public long ReadTakenBytes() => Gpu?.ReadTakenBytes(_compute) ?? 0;
+    public long ReadTakenBytes() => Gpu?.ReadTakenBytes(Compute) ?? 0;
 
     /// <summary>Notes a fault for the server's next process.</summary>
     public void AddFault(DeviceFault fault)
@@ -105,6 +112,8 @@ internal sealed class LocalDevice(
         }
     }
 
+    private static bool UsesLibtorch(ServerOptions options) => options is { Simulation: null, WithoutLibtorch: null };
+
     private static string ModelOf(DeviceSlot slot) =>
         slot.Gpu is { } gpu ? $"{gpu.Model} (cuda:{gpu.Number})" : Processor.Model;
 
@@ -112,14 +121,26 @@ internal sealed class LocalDevice(
 
     private void Use(ComputeDevice? compute)
     {
-        _compute = compute;
-        Session ??= openSession(this, compute);
-        Device = Device with { HardwareClass = compute?.HardwareClass ?? Simulation.Name, IsUntested = false };
+        Compute = compute;
+        Session ??= openSession(this);
+        Device = Device with
+        {
+            HardwareClass = options.Simulation is null ? compute?.HardwareClass ?? "" : Simulation.Name,
+            StepHardwareClass = StepHardwareClass,
+            IsUntested = false,
+        };
     }
 
     /// <summary>Opens the GPU in this process. Returns the failure, or null if the GPU works.</summary>
     private Exception? TestHere()
     {
+        if (!UsesLibtorch(options))
+        {
+            // The GPU's memory belongs to the children, and each of them tests the GPU when it starts.
+            Use(compute: null);
+            return null;
+        }
+
         TrySave(_history with { Tester = Environment.ProcessId });
         var test = Task.Factory.StartNew(
             Open,
