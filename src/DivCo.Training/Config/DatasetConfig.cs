@@ -100,6 +100,7 @@ public sealed record DatasetConfig
                     Rules.Tasks.Unpaired => "sneakers-to-boots",
                     Rules.Tasks.Tensors when trial.Dataset?.HasPath == true => KnownDataset.ImageFolder,
                     Rules.Tasks.Tensors => KnownDataset.Python,
+                    "" when trial is { HasStep: true, Dataset: null or { HasPath: false } } => KnownDataset.Python,
                     _ => "fashion-mnist",
                 },
         };
