@@ -15,8 +15,10 @@ import typing
 from ._program import InputError, Message
 from ._run import int_log_uniform, int_uniform, log_uniform, run, uniform
 from ._sweep import Picture, Sweep, Trial
+from .data import Data
 
 __all__ = [
+    "Data",
     "ExportError",
     "InputError",
     "Message",
@@ -29,7 +31,6 @@ __all__ = [
     "log_uniform",
     "number",
     "run",
-    "save_step",
     "uniform",
     "update",
     "write_pack",
@@ -39,7 +40,6 @@ _IMPORTED_LATER = {
     "ExportError": ".networks",
     "after": ".steps",
     "number": ".steps",
-    "save_step": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
 }
@@ -47,7 +47,7 @@ _IMPORTED_LATER = {
 if typing.TYPE_CHECKING:
     from .networks import ExportError
     from .packs import write_pack
-    from .steps import after, number, save_step, update
+    from .steps import after, number, update
 else:
 
     def __getattr__(name):

@@ -1,0 +1,243 @@
+"""Checks the promise of equal bits. Differing bits raise the alarm, and the walk over Python's objects names the cause.
+
+A rehearsal trains one step on one shard, and then undoes it. An audit rehearses twice: as this child is, and as a new
+child would be that has loaded the state. A checkpoint's proof is the result of a rehearsal too.
+"""
+
+import contextlib
+import dataclasses
+import io
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from . import objects, tensors
+from .data import checksum_batch
+from .errors import StepError, format_names
+from .losses import Outcome
+from .state import State
+from .training import Training, refuse_write
+
+_ADVICE = (
+    'Keep what changes in a buffer, compute it from batch["step"], or return it from get_extra_state and change it in '
+    "a method with @divco.after. To train on without the promise of equal bits, set exact: false"
+)
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """The updates of a rehearsal.
+
+    Attributes:
+        updates: The "name" of each, its "step", and the "rates" of its networks.
+        decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
+        read_rows: Returns new tensors for the shard.
+    """
+
+    updates: list[Mapping[str, Any]]
+    decays: Mapping[str, float] | None
+    read_rows: Callable[[], Mapping[str, Any]]
+
+
+class Auditor:
+    """Create it before the first call of the step's methods: it remembers the Python objects of a new child."""
+
+    def __init__(self, training: Training, state: State):
+        self._training = training
+        self._state = state
+        self._first = self._take_snapshot([])
+        self._rewound: dict[str, object] = {}
+
+    def rewind(self) -> None:
+        """Makes Python's objects those of a new child. Only a complete state may follow."""
+        self._first.restore()
+
+    @contextlib.contextmanager
+    def preserve_objects(self) -> Iterator[None]:
+        """Undoes afterwards what the block does to Python's objects and to loose tensors."""
+        now = self._take_snapshot(list(self._state.capture().tensors.values()))
+        try:
+            yield
+        finally:
+            now.restore()
+            self._training.step.prepare(None)
+
+    def rehearse(self, plan: Plan, observe: Callable[[str, Outcome], None] = lambda *_: None) -> dict[str, str]:
+        """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
+        with self._undoing() as undo:
+            return self._run(plan, undo, observe=observe)
+
+    def audit(self, plan: Plan) -> dict[str, str]:
+        """Returns the result of `rehearse`. Raises StepError if a new child would compute other bits."""
+        with self._undoing() as undo:
+            proof = self._run(plan, undo)
+            self._rewound = {}
+            new = self._try(plan, undo, is_rewound=lambda _: True)
+            if new != proof:
+                raise self._explain(plan, undo, proof, new)
+        if changed := self._state.list_changed_constants():
+            raise StepError(
+                f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
+                "@divco.after, list a buffer in summed or per_shard, or set exact: false"
+            )
+        return proof
+
+    def _take_snapshot(self, ignored: list[Tensor]) -> objects.Snapshot:
+        training = self._training
+        roots: dict[str, object] = {"step": training.step.module}
+        for entry in training.optimizers.entries:
+            roots[f"the optimizer of {entry.name}"] = entry.optimizer
+            roots[f"the schedulers of {entry.name}"] = entry.schedulers
+        return objects.Snapshot(
+            roots, [*training.step.tensors.values(), *ignored], training.generators.by_path.values()
+        )
+
+    @contextlib.contextmanager
+    def _undoing(self) -> Iterator[Callable[[], None]]:
+        """Yields a function that returns to the present state. Mutes prints, which would show a step twice."""
+        state = self._state
+        groups = [state.mutable, state.copies, state.capture().tensors, self._training.optimizers.averages]
+        live = [tensor for group in groups for tensor in group.values() if _is_writable(tensor)]
+        copies = [tensor.detach().to("cpu", copy=True) for tensor in live]
+        now = self._take_snapshot(live)
+
+        def undo() -> None:
+            now.restore()
+            self._training.step.prepare(None)
+            with torch.no_grad():
+                for tensor, copy in zip(live, copies):
+                    _restore(tensor, copy)
+
+        with contextlib.redirect_stdout(_Muted()):
+            yield undo
+
+    def _run(
+        self,
+        plan: Plan,
+        undo: Callable[[], None],
+        is_rewound: Callable[[str], bool] | None = None,
+        observe: Callable[[str, Outcome], None] = lambda *_: None,
+    ) -> dict[str, str]:
+        """Rehearses and undoes a step. With `is_rewound`, it's a new child for each call of the user's code."""
+        training = self._training
+        try:
+            found = {"rows": checksum_batch(plan.read_rows())}
+            for update in plan.updates:
+                name = update["name"]
+                places = training.places[name]
+                self._renew(is_rewound)
+                with self._refusing_writes(name, is_checked=is_rewound is None):
+                    computed = training.compute(
+                        update["step"], name, [0], lambda _: plan.read_rows(), lambda one, name=name: observe(name, one)
+                    )
+                found[f"update {name}"] = tensors.checksum(training.slots[0][places.start : places.layout.length])
+                self._renew(is_rewound)
+                training.apply(computed, 1, computed.unreached, update["rates"])
+            if plan.decays is not None:
+                training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
+            weights = tensors.checksum_each(self._state.mutable).values()
+            return found | {"state": tensors.combine([*weights, self._state.capture().checksum()])}
+        finally:
+            undo()
+
+    def _try(self, plan: Plan, undo: Callable[[], None], is_rewound: Callable[[str], bool] | None) -> dict[str, str]:
+        """Like `_run`, but a missing attribute and the like count as other bits."""
+        try:
+            return self._run(plan, undo, is_rewound)
+        except (
+            ArithmeticError,
+            AssertionError,
+            AttributeError,
+            LookupError,
+            NameError,
+            TypeError,
+            ValueError,
+        ) as error:
+            return {"error": repr(error)}
+
+    def _renew(self, is_rewound: Callable[[str], bool] | None) -> None:
+        """Rewinds Python's objects to those of a new child, and loads the present state into them."""
+        if is_rewound is None:
+            return
+        captured = self._state.capture()
+        kept = objects.list_storages(captured.tensors.values())
+        for change in self._first.list_changes():
+            is_state = isinstance(change.holder, Tensor) and objects.list_storages([change.holder]) <= kept
+            if not is_state and is_rewound(change.name):
+                self._rewound[change.name] = change.holder
+                change.undo()
+        self._state.install(captured.tree, captured.tensors.get)
+
+    @contextlib.contextmanager
+    def _refusing_writes(self, update: str, is_checked: bool) -> Iterator[None]:
+        """Raises StepError if an update changes a weight or the extra state, which only `apply` may do."""
+        if not is_checked or not self._training.is_exact:
+            yield
+            return
+        before = tensors.checksum_each(self._state.mutable)
+        extra = self._state.capture_extra_state().checksum()
+        yield
+        self._training.step.check_parameters(update)
+        for name, checksum in tensors.checksum_each(self._state.mutable).items():
+            if checksum != before[name]:
+                raise refuse_write(update, name)
+        if self._state.capture_extra_state().checksum() != extra:
+            raise refuse_write(update, "what get_extra_state returns")
+
+    def _explain(self, plan: Plan, undo: Callable[[], None], proof: dict[str, str], new: dict[str, str]) -> StepError:
+        suspects = dict(self._rewound)
+        again = self._try(plan, undo, None)
+        is_repeatable = again == proof or again == self._try(plan, undo, None)
+        if again == proof:
+            names = self._find_guilty(plan, undo, proof, list(suspects))
+        else:
+            # An emptied functools.cache is the only rewinding that can't be undone.
+            names = [name for name, holder in suspects.items() if is_repeatable and objects.is_memo(holder)]
+
+        part = next(part for part in proof if new.get(part) != proof[part])
+        subjects = {"rows": "the step", "state": "an optimizer or a method with @divco.after"}
+        subject = subjects.get(part, f"the {part}")
+        if names:
+            cause = f"{format_names(names)}, which a checkpoint doesn't hold"
+        elif again == proof:
+            cause = "something that state_dict or get_extra_state doesn't restore"
+        else:
+            cause = "something without a name, such as the time, an iterator, or a generator without a seed"
+        return StepError(
+            f"step {plan.updates[0]['step']}: {subject} depends on {cause}. "
+            f"So the weights would depend on the number of workers, and on failures. {_ADVICE}"
+        )
+
+    def _find_guilty(self, plan: Plan, undo: Callable[[], None], proof: dict[str, str], names: list[str]) -> list[str]:
+        """Halves the suspects for as long as rewinding one half alone changes the bits."""
+
+        def changes_bits(rewound: list[str]) -> bool:
+            return self._try(plan, undo, set(rewound).__contains__) != proof
+
+        if changes_bits([]):
+            return []
+        while len(names) > 1:
+            halves = [names[: len(names) // 2], names[len(names) // 2 :]]
+            guilty = next(filter(changes_bits, halves), None)
+            if guilty is None:
+                break
+            names = guilty
+        return names
+
+
+class _Muted(io.TextIOBase):
+    def write(self, text: str) -> int:
+        return len(text)
+
+
+def _is_writable(tensor: Tensor) -> bool:
+    return tensor.layout == torch.strided and not objects.is_expanded(tensor) and not tensor.is_inference()
+
+
+def _restore(tensor: Tensor, copy: Tensor) -> None:
+    if tensor.shape == copy.shape:
+        tensor.copy_(copy)
+    else:
+        tensor.data = copy.to(tensor.device, copy=True)

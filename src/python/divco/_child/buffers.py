@@ -1,0 +1,135 @@
+"""Combines what the shards write to buffers. All shards start from the same values, as the processes of DDP do."""
+
+import torch
+from torch import Tensor
+
+from .errors import StepError
+from .step import CONSTANT, PER_SHARD, SUMMED, Buffer, Step
+from .sums import Layout, as_real
+
+_FITS_FLOAT32 = (torch.float32, torch.bfloat16, torch.float16, torch.bool, torch.uint8, torch.int8, torch.int16)
+
+
+class BufferChanges:
+    """The buffers of a step during one update.
+
+    Most buffers travel as differences, so constants stay exact. Those that each shard keeps travel as values, in a
+    place of their own. With a single shard, all do, and the result has the bits of a plain PyTorch loop.
+    """
+
+    def __init__(self, step: Step):
+        self._step = step
+        self._buffers = [buffer for buffer in step.buffers.values() if buffer.rule != CONSTANT]
+        self._tensors = [buffer.tensor for buffer in self._buffers]
+        self._starts = [tensor.detach().clone() for tensor in self._tensors]
+        self._has_infinities = [not as_real(tensor).isfinite().all().item() for tensor in self._tensors]
+
+    def reserve(self, layout: Layout) -> list[list[int]]:
+        """Adds the buffers to a layout. Returns the places of each: one for every shard, or one for all."""
+        places = []
+        for buffer in self._buffers:
+            if self._travels_whole(buffer):
+                places.append([layout.add(_encode(buffer.tensor)) for _ in range(self._step.shards)])
+            else:
+                places.append([layout.add(as_real(buffer.tensor))])
+        return places
+
+    @torch.no_grad()
+    def begin_update(self) -> None:
+        _copy(self._starts, self._tensors)
+
+    @torch.no_grad()
+    def begin_shard(self, shard: int) -> None:
+        for buffer in self._buffers:
+            if buffer.others and shard > 0:
+                buffer.tensor.copy_(buffer.others[shard - 1])
+
+    @torch.no_grad()
+    def describe(self, shard: int, places: list[list[int]]) -> dict[int, Tensor]:
+        """Returns a shard's parts of the sum, by their places. They are valid until `end_shard`."""
+        parts = {}
+        for buffer, start, has_infinities, own in zip(self._buffers, self._starts, self._has_infinities, places):
+            value = buffer.take()
+            if self._travels_whole(buffer):
+                parts[own[shard]] = _encode(value)
+            else:
+                parts[own[0]] = _subtract(start, value, has_infinities)
+        return parts
+
+    @torch.no_grad()
+    def end_shard(self) -> None:
+        _copy(self._tensors, self._starts)
+
+    @torch.no_grad()
+    def apply(self, views: list[Tensor], places: list[list[int]], shards: int) -> None:
+        """Changes the buffers. `views` has the sum over so many shards."""
+        for buffer, start, has_infinities, own in zip(self._buffers, self._starts, self._has_infinities, places):
+            if self._travels_whole(buffer):
+                for target, place in zip([buffer.tensor, *buffer.others], own):
+                    _decode(views[place], target)
+            else:
+                difference = views[own[0]] if buffer.rule == SUMMED else views[own[0]].div_(shards)
+                as_real(buffer.tensor).copy_(_restore(start, difference, has_infinities))
+
+    def call_after(self, method: str, step: Tensor) -> None:
+        """Calls a method that follows an update, and keeps what it assigns to buffers."""
+        separate = [buffer for buffer in self._buffers if buffer.others]
+        versions = [buffer.tensor._version for buffer in separate]
+        with torch.no_grad():
+            getattr(self._step.module, method)(step)
+            for buffer in self._step.buffers.values():
+                if (value := buffer.take()) is not buffer.tensor:
+                    buffer.tensor.copy_(value)
+        for buffer, version in zip(separate, versions):
+            if buffer.tensor._version != version:
+                raise StepError(
+                    f"{method} changes {buffer.name}, of which each shard has its own; do that in an update"
+                )
+
+    def _travels_whole(self, buffer: Buffer) -> bool:
+        return buffer.rule == PER_SHARD or self._step.shards == 1
+
+
+def _copy(targets: list[Tensor], sources: list[Tensor]) -> None:
+    if targets:
+        torch._foreach_copy_(targets, sources)
+
+
+def _encode(tensor: Tensor) -> Tensor:
+    """Returns values that float32 holds exactly. Wider types become pieces of 16 bits."""
+    return tensor if tensor.dtype in _FITS_FLOAT32 else tensor.contiguous().view(-1).view(torch.int16)
+
+
+def _decode(values: Tensor, target: Tensor) -> None:
+    if target.dtype in _FITS_FLOAT32:
+        target.copy_(values)
+    else:
+        target.copy_(values.to(torch.int16).view(target.dtype).view(target.shape))
+
+
+def _widen(tensor: Tensor) -> Tensor:
+    """Returns a tensor in a type in which differences are exact, or nearly so."""
+    real = as_real(tensor)
+    if real.dtype in (torch.float32, torch.float64):
+        return real
+    return real.float() if real.is_floating_point() else real.long()
+
+
+def _subtract(start: Tensor, value: Tensor, has_infinities: bool) -> Tensor:
+    """Returns start - value. Subtracting that from a constant keeps its bits, even those of -0.0."""
+    old = _widen(start)
+    new = _widen(value)
+    if not has_infinities:
+        return old - new
+
+    # Masks keep their infinities. A minimum that starts at infinity gets the mean of the shards' values.
+    return torch.where(old == new, 0, old.nan_to_num(0, 0, 0) - new)
+
+
+def _restore(start: Tensor, difference: Tensor, has_infinities: bool) -> Tensor:
+    old = _widen(start)
+    if not old.is_floating_point():
+        return old - difference.round().long()
+    if not has_infinities:
+        return old - difference
+    return torch.where(difference == 0, old, old.nan_to_num(0, 0, 0) - difference)

@@ -1,0 +1,67 @@
+"""The socket to the server. A request is a line of JSON and may carry open files. Each gets one line as its answer."""
+
+import json
+import os
+import socket
+from typing import Any
+
+from .errors import StepError
+
+_MOST_FILES = 8
+_PIECE = 1 << 16
+
+
+def connect(address: str, token: str) -> socket.socket:
+    """Connects to an abstract socket. The token shows the server that this is its child."""
+    connection = socket.socket(socket.AF_UNIX)
+    connection.connect(f"\0{address}")
+    connection.sendall(token.encode())
+
+    # If a loader kept the socket open, the server wouldn't notice that the child has died.
+    os.register_at_fork(after_in_child=connection.close)
+    return connection
+
+
+def serve(connection: socket.socket, worker: Any) -> None:
+    """Calls the worker's method for each request, until the server closes the socket."""
+    while request := _receive(connection):
+        fields, files = request
+        method = getattr(worker, fields.pop("kind"))
+        try:
+            answer = {"result": method(*files, **fields)}
+        except BaseException as error:  # a step may call sys.exit
+            answer = _describe(worker.explain(error))
+        finally:
+            for file in files:
+                os.close(file)
+        _send(connection, answer)
+
+
+def refuse(connection: socket.socket, reason: str) -> None:
+    """Answers each request with an error."""
+    while _receive(connection):
+        _send(connection, _describe(StepError(reason)))
+
+
+def _describe(error: StepError) -> dict[str, Any]:
+    return {"error": {"kind": error.kind, "message": str(error)}}
+
+
+def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
+    line = bytearray()
+    files: list[int] = []
+    while not line.endswith(b"\n"):
+        piece, received, _, _ = socket.recv_fds(connection, _PIECE, _MOST_FILES)
+        if not piece:
+            return None
+        line += piece
+        files += received
+    return json.loads(line), files
+
+
+def _send(connection: socket.socket, answer: dict[str, Any]) -> None:
+    try:
+        text = json.dumps(answer, allow_nan=False)
+    except ValueError:  # JSON has no NaN and no infinity, so the server reads them from texts
+        text = json.dumps(json.loads(json.dumps(answer), parse_constant=str))
+    connection.sendall(f"{text}\n".encode())

@@ -1,0 +1,219 @@
+"""The optimizers of a step, their schedulers, and the averages of its weights."""
+
+import contextlib
+import dataclasses
+import inspect
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
+from torch.optim.lr_scheduler import ReduceLROnPlateau
+
+from .errors import StepError, format_names
+from .step import Step
+
+_FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
+
+
+@dataclasses.dataclass
+class Entry:
+    """An optimizer with its schedulers.
+
+    Attributes:
+        name: The networks whose weights it has, such as G, or encoder+decoder.
+        weights: The names of its parameters, in the order of its groups.
+        network: The network whose settings it follows. None for the user's own optimizer.
+        start: The step of its first update.
+    """
+
+    name: str
+    optimizer: Optimizer
+    weights: list[str]
+    network: str | None
+    start: int
+    schedulers: list[Any] = dataclasses.field(default_factory=list)
+
+    def __post_init__(self):
+        self.first_groups = [dict(group) for group in self.optimizer.param_groups]
+
+    @property
+    def is_schedule_free(self) -> bool:
+        """True if the optimizer has other weights for evaluation than for training."""
+        return all(callable(getattr(self.optimizer, name, None)) for name in ("train", "eval"))
+
+    def advance(self) -> None:
+        """Moves the schedulers to the next step. ReduceLROnPlateau follows the losses of the updates instead."""
+        for scheduler in self.schedulers:
+            if not isinstance(scheduler, ReduceLROnPlateau):
+                scheduler.step()
+
+
+class Optimizers:
+    """Creates the user's own optimizers. `configure` adds one for each remaining network."""
+
+    def __init__(self, step: Step):
+        self._step = step
+        self._names = {id(parameter): name for name, parameter in step.parameters.items()}
+        self._clips: dict[str, float] = {}
+        self.entries: list[Entry] = []
+        self.averages: dict[str, Tensor] = {}
+        """The average of each weight that has one, by the weight's name."""
+
+        create = getattr(step.module, "create_optimizers", None)
+        if create is not None:
+            self._add_own(list(_flatten(create())))
+        owned = {name for entry in self.entries for name in entry.weights}
+        self.own_networks = [network for network, weights in step.networks.items() if owned & weights.keys()]
+
+    def configure(self, settings: Mapping[str, Mapping[str, Any]]) -> None:
+        """Takes the server's settings for each network."""
+        for network, weights in self._step.networks.items():
+            own = settings[network]
+            if network not in self.own_networks:
+                self._add_adam(network, own)
+            if own["clip"] is not None:
+                self._clips[network] = own["clip"]
+            if own["has_average"]:
+                self.averages |= {name: _widen(weight) for name, weight in weights.items()}
+
+    def step(self, update: str, rates: Mapping[str, float], loss: Tensor) -> None:
+        """Applies the gradients that the weights have. `rates` has the learning rate of each network."""
+        mark = self._step.updates[update]
+        if mark.clip is not None:
+            _clip(self._step.list_weights(update), mark.clip)
+        for network in mark.networks:
+            if network in self._clips:
+                _clip(self._step.networks[network], self._clips[network])
+
+        for entry in self.entries:
+            if any(self._step.parameters[name].grad is not None for name in entry.weights):
+                if entry.network is not None:
+                    entry.optimizer.param_groups[0]["lr"] = rates[entry.network]
+                entry.optimizer.step()
+                for scheduler in entry.schedulers:
+                    if isinstance(scheduler, ReduceLROnPlateau):
+                        scheduler.step(loss.item())
+
+    @torch.no_grad()
+    def end_step(self, step: int, decays: Mapping[str, float]) -> None:
+        """Advances the schedulers, and moves the average of each network in `decays`."""
+        for entry in self.entries:
+            if step >= entry.start:
+                entry.advance()
+        for network, decay in decays.items():
+            weights = self._step.networks[network]
+            averages = [self.averages[name] for name in weights]
+            targets = [weight.to(average.dtype) for weight, average in zip(weights.values(), averages)]
+            torch._foreach_lerp_(averages, targets, 1 - decay)
+
+    def read_evaluation_weights(self) -> dict[str, Tensor]:
+        """Returns the weights for samples and exports where they differ: averages, and those of `optimizer.eval()`."""
+        found = {}
+        for entry in self.entries:
+            if entry.is_schedule_free:
+                with _evaluating(entry, self._step.parameters):
+                    trained = [name for name in entry.weights if name in self._step.trained]
+                    found |= {name: self._step.parameters[name].detach().to("cpu", copy=True) for name in trained}
+        return found | self.averages
+
+    def _add_own(self, objects: list[Any]) -> None:
+        schedulers = [one for one in objects if not _is_optimizer(one)]
+        optimizers = [one if _is_optimizer(one) else one.optimizer for one in objects]
+        for optimizer in {id(one): one for one in optimizers}.values():
+            _check(optimizer)
+            entry = self._add(optimizer, network=None)
+            entry.schedulers = list({id(one): one for one in schedulers if one.optimizer is optimizer}.values())
+            if entry.is_schedule_free:
+                optimizer.train()
+
+    def _add_adam(self, network: str, settings: Mapping[str, Any]) -> None:
+        weights = self._step.networks[network]
+        for entry in self.entries:
+            if shared := [name for name in entry.weights if name in weights]:
+                raise StepError(
+                    f"{network} and {entry.name} share the weight {shared[0]}, but it can only have one optimizer; "
+                    "make the shared layers a network of their own, and name it in both updates"
+                )
+        create = torch.optim.AdamW if settings["decouples_decay"] else torch.optim.Adam
+        optimizer = create(
+            weights.values(),
+            betas=(float(settings["beta1"]), float(settings["beta2"])),
+            eps=float(settings["epsilon"]),
+            weight_decay=float(settings["weight_decay"]),
+            fused=all(weight.dtype in _FUSED_TYPES for weight in weights.values()) or None,
+        )
+        self._add(optimizer, network)
+
+    def _add(self, optimizer: Optimizer, network: str | None) -> Entry:
+        parameters = [parameter for group in optimizer.param_groups for parameter in group["params"]]
+        if strangers := [list(one.shape) for one in parameters if id(one) not in self._names]:
+            raise StepError(
+                f"create_optimizers: {type(optimizer).__name__} has a tensor {strangers[0]} that is no parameter of "
+                f"{self._step.name}; make it an nn.Parameter of a network"
+            )
+        weights = [self._names[id(parameter)] for parameter in parameters]
+        networks = [name for name, own in self._step.networks.items() if own.keys() & set(weights)]
+        if not networks:
+            raise StepError(
+                f"create_optimizers: no update trains the weights of {type(optimizer).__name__}, "
+                f"{format_names(weights)}; name their network in @divco.update, or remove the optimizer"
+            )
+
+        name = network or "+".join(networks)
+        while any(entry.name == name for entry in self.entries):
+            name += "'"
+        start = min(update.start for update in self._step.updates.values() if set(update.networks) & set(networks))
+        self.entries.append(Entry(name, optimizer, weights, network, start))
+        return self.entries[-1]
+
+
+def _is_optimizer(value: object) -> bool:
+    return hasattr(value, "param_groups")
+
+
+def _flatten(result: Any) -> Iterator[Any]:
+    if isinstance(result, (list, tuple, Mapping)):
+        for part in result.values() if isinstance(result, Mapping) else result:
+            yield from _flatten(part)
+    elif _is_optimizer(result) or _is_optimizer(getattr(result, "optimizer", None)):
+        yield result
+    elif result is not None:
+        raise StepError(
+            f"create_optimizers returns {result!r:.60}; expected optimizers and schedulers, in lists or dictionaries"
+        )
+
+
+def _check(optimizer: Optimizer) -> None:
+    name = type(optimizer).__name__
+    closure = inspect.signature(optimizer.step).parameters.get("closure")
+    if closure is not None and closure.default is inspect.Parameter.empty:
+        raise StepError(
+            f"create_optimizers: {name} needs a closure, but shards compute each gradient once; use another"
+        )
+    if isinstance(optimizer, torch.optim.SparseAdam):
+        raise StepError(f"create_optimizers: {name} needs sparse gradients, but their sums are dense; use Adam")
+
+
+def _clip(weights: Mapping[str, Tensor], limit: float) -> None:
+    torch.nn.utils.clip_grad_norm_(list(weights.values()), limit)
+
+
+def _widen(weight: Tensor) -> Tensor:
+    """Returns a copy with at least 32 bits. In bf16, an average wouldn't move."""
+    return weight.detach().to(torch.promote_types(weight.dtype, torch.float32), copy=True)
+
+
+@contextlib.contextmanager
+def _evaluating(entry: Entry, parameters: Mapping[str, Tensor]) -> Iterator[None]:
+    """Calls `eval()` and then `train()`. Those round, so it puts the weights' bits back afterwards."""
+    weights = [parameters[name] for name in entry.weights if parameters[name].requires_grad]
+    copies = [weight.detach().to("cpu", copy=True) for weight in weights]
+    entry.optimizer.eval()
+    try:
+        yield
+    finally:
+        entry.optimizer.train()
+        for weight, copy in zip(weights, copies):
+            weight.detach().copy_(copy)

@@ -1,0 +1,158 @@
+"""Computes the shards of an update, and applies their sum."""
+
+import dataclasses
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from .buffers import BufferChanges
+from .errors import StepError
+from .losses import Losses, Outcome, watch_backward
+from .optimizers import Optimizers
+from .seeds import Generators
+from .step import Step, create_batch, create_number
+from .sums import Layout, Slots, as_real
+from .switches import Switches
+
+Pairs = int | list["Pairs"]
+"""A shard, or two parts of the tree whose sums are added, such as [[0, 1], [2, 3]]."""
+
+
+class Places:
+    """The places of an update in a vector: its loss, then its gradients, then the changes of the buffers."""
+
+    def __init__(self, weights: Mapping[str, Tensor], buffers: BufferChanges):
+        self.layout = Layout()
+        self.loss = self.layout.add(torch.empty(()))
+        self.start = self.layout.length
+        self.weights = list(weights.values())
+        self.names = list(weights)
+        self.gradients = [self.layout.add(as_real(weight.detach())) for weight in self.weights]
+        self.end = self.layout.length
+        self.buffers = buffers.reserve(self.layout)
+
+
+@dataclasses.dataclass
+class Computed:
+    """An update whose sums wait in the slots.
+
+    Attributes:
+        unreached: The positions of the weights for which none of this worker's shards had a gradient.
+        curves: The values to report, for each of those shards.
+    """
+
+    step: int
+    update: str
+    unreached: set[int]
+    curves: list[dict[str, Tensor]] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass
+class Training:
+    """A step with all that it needs to train. Only `apply` changes the state."""
+
+    step: Step
+    seed: int
+    is_exact: bool
+    optimizers: Optimizers
+    losses: Losses
+    buffers: BufferChanges
+    places: dict[str, Places]
+    slots: Slots
+    generators: Generators
+    switches: Switches
+
+    def compute(
+        self,
+        step: int,
+        update: str,
+        nodes: Sequence[Pairs],
+        read_rows: Callable[[int], Mapping[str, Any]],
+        observe: Callable[[Outcome], None] = lambda _: None,
+    ) -> Computed:
+        """Leaves the sum of each node in the slot of its position. `read_rows` returns new tensors for a shard."""
+        places = self.places[update]
+        computed = Computed(step, update, set(range(len(places.weights))))
+
+        def add_shard(shard: int, slot: int, combine: Callable[[Tensor, dict[int, Tensor]], None]) -> None:
+            outcome = self._run_shard(step, update, shard, read_rows(shard))
+            observe(outcome)
+            gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
+            with torch.no_grad():
+                parts = {places.gradients[i]: as_real(gradient.to_dense()) for i, gradient in gradients.items()}
+                parts |= self.buffers.describe(shard, places.buffers)
+                parts |= {} if outcome.loss is None else {places.loss: outcome.loss}
+                combine(self.slots[slot], parts)
+            self.buffers.end_shard()
+            computed.unreached -= gradients.keys()
+            computed.curves.append(self.losses.list_curves(update, outcome))
+
+        def add_up(pairs: Pairs, slot: int) -> None:
+            if isinstance(pairs, int):
+                add_shard(pairs, slot, places.layout.fill)
+                return
+            left, right = pairs
+            add_up(left, slot)
+            if isinstance(right, int):
+                add_shard(right, slot, places.layout.add_to)
+            else:
+                add_up(right, slot + 1)
+                self.slots[slot][: places.layout.length].add_(self.slots[slot + 1][: places.layout.length])
+
+        self.buffers.begin_update()
+        for slot, pairs in enumerate(nodes):
+            add_up(pairs, slot)
+        self.step.prepare(None)
+        return computed
+
+    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> None:
+        """Applies the sum over so many shards, which is in slot 0.
+
+        Args:
+            unreached: The positions of the weights that no shard has reached. They keep None, as in PyTorch.
+            rates: The learning rate of each network without an optimizer of the user's.
+        """
+        places = self.places[computed.update]
+        views = places.layout.split(self.slots[0])
+        if shards > 1:
+            self.slots[0][: places.end].div_(shards)
+
+        # The user's optimizer may keep a gradient, but the next update overwrites the slot.
+        must_copy = bool(self.optimizers.own_networks)
+        for position, (weight, place) in enumerate(zip(places.weights, places.gradients)):
+            if position not in unreached:
+                gradient = torch.view_as_complex(views[place]) if weight.is_complex() else views[place]
+                weight.grad = gradient.to(weight.dtype, copy=must_copy)
+
+        self.buffers.apply(views, places.buffers, shards)
+        self.generators.seed(self.seed, computed.step, computed.update, "apply")
+        self.optimizers.step(computed.update, rates, views[places.loss])
+        self.step.prepare(None)
+        for method in self.step.afters[computed.update]:
+            self.buffers.call_after(method, create_number(computed.step))
+            self.switches.check(method)
+
+    def _run_shard(self, step: int, update: str, shard: int, rows: Mapping[str, Any]) -> Outcome:
+        self.step.prepare(update)
+        self.buffers.begin_shard(shard)
+        versions = [weight._version for weight in self.step.trained.values()]
+        self.generators.seed(self.seed, step, update, shard)
+        with torch.enable_grad():
+            with watch_backward(self.step.device) as backpropagated, self.step.autocast():
+                result = getattr(self.step.module, update)(create_batch(rows, step))
+            outcome = self.losses.backpropagate(update, result, backpropagated)
+
+        self.switches.check(update)
+        for (name, weight), version in zip(self.step.trained.items(), versions):
+            if self.is_exact and weight._version != version:
+                raise refuse_write(update, name)
+        return outcome
+
+
+def refuse_write(update: str, tensor: str) -> StepError:
+    return StepError(
+        f"{update} writes to {tensor}, so the weights would depend on the number of workers. Leave optimizer.step() to "
+        f'divco, move other changes into __init__ or a method with @divco.after("{update}"), or set exact: false'
+    )

@@ -1,0 +1,349 @@
+"""The messages of the server. Each is a method, whose first arguments are the open files that the message carries.
+
+Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child.
+"""
+
+import contextlib
+import os
+import platform
+import sys
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from .. import steps
+from . import bundle, objects, tensors
+from .audit import Auditor, Plan
+from .buffers import BufferChanges
+from .data import Request, Rows
+from .errors import StepError, format_traceback
+from .gpu import Device
+from .losses import Losses
+from .optimizers import Optimizers
+from .seeds import Generators
+from .state import State, StoredFile
+from .step import Step
+from .summary import Summary
+from .sums import Slots
+from .switches import Switches
+from .training import Computed, Pairs, Places, Training
+
+Json = dict[str, Any]
+
+_OLDEST_TORCH = "2.10"
+
+
+class Worker:
+    """The state of a child. The server sends `open`, `configure` and `probe` first, in this order.
+
+    Messages name a batch in one of two ways. For the step's own Dataset, "rows" has pairs of an index and a draw.
+    For the server's data, "tensors" has the name, type, shape and offset of each, in the file from `configure`.
+    """
+
+    def __init__(self):
+        self.device = Device("cpu")
+        self.rows: Rows | None = None
+        self._computed: Computed | None = None
+        self._applied: dict[str, Computed] = {}
+        self._files: tuple[dict[str, Tensor], ...] = ()
+        self._data_seconds = 0.0
+
+    def open(
+        self,
+        file: int,
+        *,
+        arguments: Json,
+        numbers: dict[str, float],
+        seed: int,
+        shards: int,
+        precision: str,
+        is_exact: bool,
+        device: str,
+        loaders: int | None,
+    ) -> Json:
+        """Creates the step in a bundle, and describes it. `loaders` is None if the server has the data."""
+        if torch.__version__ < _OLDEST_TORCH:
+            raise StepError(f"{sys.executable} has PyTorch {torch.__version__}; a step needs {_OLDEST_TORCH} or later")
+        self.device = Device(device)
+        self.seed = seed
+        self.is_exact = is_exact
+        self._summary = Summary()
+        Switches(precision, is_exact)
+        module, data = _create(file, arguments, numbers, seed, device, needs_data=loaders is not None)
+        self._switches = Switches(precision, is_exact)
+        defaults = _set_numbers(module, numbers) | _read_defaults(module)
+
+        # Fork the loaders before CUDA starts.
+        self.rows = None if loaders is None else Rows(data, loaders)
+        rows = self.rows and _describe_rows(self.rows, is_exact)
+        self.device.start(is_exact)
+        self.step = Step(module, device, shards, precision)
+        Generators(device=device).seed(seed, "optimizers")
+        self.optimizers = Optimizers(self.step)
+        self._buffers = BufferChanges(self.step)
+        self._places = {name: Places(self.step.list_weights(name), self._buffers) for name in self.step.updates}
+        return {
+            "name": self.step.name,
+            "updates": [self._describe_update(name) for name in self.step.updates],
+            "own_optimizers": self.optimizers.own_networks,
+            "defaults": defaults,
+            "rows": rows,
+            "versions": _list_versions(module, data),
+        }
+
+    def write_row_weights(self, file: int) -> None:
+        """Writes the weight of each row of the Dataset, as float64."""
+        tensors.write(file, 0, self.rows.weights)
+
+    def configure(self, sums: int, batches: int, *, slot_length: int, weights: Json, optimizers: Json) -> None:
+        """Takes the shared files, the weights of the terms, and the settings of each network's optimizer."""
+        self._batches = os.dup(batches)
+        self.optimizers.configure(optimizers)
+        roots = {"step": self.step.module, "optimizers": [entry.optimizer for entry in self.optimizers.entries]}
+        self.training = Training(
+            self.step,
+            self.seed,
+            self.is_exact,
+            self.optimizers,
+            Losses(list(self.step.updates), weights),
+            self._buffers,
+            self._places,
+            Slots(sums, slot_length, self.device),
+            Generators(roots, self.device.name),
+            self._switches,
+        )
+        self.state = State(self.step, self.optimizers, self.is_exact)
+        self.auditor = Auditor(self.training, self.state)
+
+    def probe(self, *, updates: list[Json], batch: Json) -> Json:
+        """Rehearses each update once. Returns their terms, what the user should know, and the rehearsal's checksums."""
+        summary = self._summary
+        training = self.training
+        with summary.watch_process_group():
+            plan = Plan(updates, None, lambda: self.read_batch(batch))
+            proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
+        self.device.check()
+        training.losses.learn_names(summary.outcomes)
+        outcomes = summary.outcomes.items()
+        return {
+            "terms": {update: outcome.trained for update, outcome in outcomes},
+            "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
+            "summary": summary.describe(training),
+            "warnings": summary.list_warnings(training),
+            "proof": proof,
+        }
+
+    def compute(
+        self, *, step: int, update: str, nodes: list[Pairs], batches: Json, later: list[Json] | None, shares: bool
+    ) -> Json:
+        """Adds up this worker's shards, and leaves the sum of each node in a slot.
+
+        Args:
+            batches: The batch of each shard, by its number.
+            later: The batches of the following steps, for the loaders. None if an earlier message had them.
+            shares: True if the server needs the sums and the losses for other workers. A GPU must then wait.
+        """
+        self._data_seconds = 0.0
+        if self.rows and later is not None:
+            self.rows.loaders.plan(map(self._to_request, [*batches.values(), *later]))
+        self._computed = self.training.compute(step, update, nodes, lambda shard: self.read_batch(batches[str(shard)]))
+        self.device.check()
+        if shares:
+            self.training.slots.download(len(nodes), self._places[update].layout.length)
+        return {
+            "unreached": sorted(self._computed.unreached),
+            "losses": _read_curves(self._computed) if shares else None,
+            "data_seconds": self._data_seconds,
+        }
+
+    def apply(self, *, unreached: list[int], rates: Json, decays: Json | None, shares: bool) -> None:
+        """Applies the sum of all shards. `decays` is None unless the update is the last of its step."""
+        computed = self._computed
+        if shares:
+            self.training.slots.upload(self._places[computed.update].layout.length)
+        self.training.apply(computed, self.step.shards, set(unreached), rates)
+        if decays is not None:
+            self.optimizers.end_step(computed.step, decays)
+        self.device.check()
+        self._applied[computed.update] = computed
+
+    def read_losses(self, *, updates: list[str]) -> list[list[dict[str, float]]]:
+        """Returns the losses of each shard, from the last time that each of these updates was applied."""
+        return [_read_curves(self._applied[update]) for update in updates]
+
+    def audit(self, *, updates: list[Json], decays: Json | None, batch: Json) -> dict[str, str]:
+        """Raises StepError if a new child would compute other bits from this state. Returns the state's proof."""
+        with self._checking_device():
+            return self.auditor.audit(Plan(updates, decays, lambda: self.read_batch(batch)))
+
+    def prove(self, *, updates: list[Json], decays: Json | None, batch: Json) -> dict[str, str]:
+        """Returns the state's proof, without an audit."""
+        with self._checking_device():
+            return self.auditor.rehearse(Plan(updates, decays, lambda: self.read_batch(batch)))
+
+    def list_state(self) -> Json:
+        """Describes the tensors of a checkpoint's two files. `write_state` must follow."""
+        weights, optimizer, frozen = self.state.list_files()
+        self._files = (weights, optimizer)
+        return {
+            "weights": [tensors.describe(name, tensor) for name, tensor in weights.items()],
+            "optimizer": [tensors.describe(name, tensor) for name, tensor in optimizer.items()],
+            "frozen": frozen,
+            "keys": self.state.list_keys(),
+        }
+
+    def write_state(self, *files: int, offsets: list[dict[str, int]]) -> None:
+        """Writes each tensor to its offset in its file."""
+        for file, content, own in zip(files, self._files, offsets):
+            for name, offset in own.items():
+                tensors.write(file, offset, content[name])
+        self._files = ()
+
+    def load(self, weights: int, optimizer: int, *, entries: list[list[Json]]) -> None:
+        """Replaces the state with that in two files, as if this child were new."""
+        self.auditor.rewind()
+        self.state.load(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]))
+
+    def list_tensors(self) -> list[Json]:
+        """Returns the name and the shape of each tensor of the module, and whether an update trains it."""
+        return [
+            {"name": name, "shape": list(tensor.shape), "is_trained": name in self.step.trained}
+            for name, tensor in self.step.tensors.items()
+        ]
+
+    def start_from(self, weights: int, optimizer: int, *, entries: list[list[Json]], step: int, taken: Json) -> None:
+        """See `State.start_from`."""
+        self.state.start_from(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]), step, taken)
+
+    def read_batch(self, batch: Json) -> dict[str, Any]:
+        """Returns new tensors on the device. Each has its own allocation, because alignment can choose kernels."""
+        start = time.perf_counter()
+        if "rows" in batch:
+            found = self.rows.loaders.get(self._to_request(batch), self.device)
+        else:
+            host = {entry["name"]: tensors.read(self._batches, entry, self.device.is_gpu) for entry in batch["tensors"]}
+            found = {name: self.device.upload(tensor) for name, tensor in host.items()}
+        self._data_seconds += time.perf_counter() - start
+        return found
+
+    def explain(self, error: BaseException) -> StepError:
+        """Returns the error that the server gets for an exception."""
+        if isinstance(error, StepError):
+            return error
+        if fault := self.device.explain(error):
+            return fault
+        text = format_traceback(error)
+        last = f"{type(error).__name__}: {error}".splitlines()[0]
+        if "use_deterministic_algorithms" in str(error):
+            last = f"{last.partition(', but you set')[0]}; use another operator, or set exact: false"
+        return StepError(f"{last}\n{text}")
+
+    @contextlib.contextmanager
+    def _checking_device(self) -> Iterator[None]:
+        """A GPU's shortage explains other bits better than the step does."""
+        try:
+            yield
+        finally:
+            self.device.check()
+
+    def _to_request(self, batch: Json) -> Request:
+        return Request(tuple(map(tuple, batch["rows"])), self.seed)
+
+    def _describe_update(self, name: str) -> Json:
+        update = self.step.updates[name]
+        places = self._places[name]
+        return {
+            "name": name,
+            "networks": update.networks,
+            "every": update.every,
+            "start": update.start,
+            "weights": len(places.weights),
+            "length": places.layout.length,
+        }
+
+
+def _create(
+    file: int, arguments: Json, numbers: dict[str, float], seed: int, device: str, needs_data: bool
+) -> tuple[nn.Module, Any]:
+    """Returns the user's module, and its data if the trial needs them."""
+    steps.trial_numbers.update(numbers)
+    source = bundle.load(open(os.dup(file), "rb"))
+    Generators().seed(seed, "construction")
+    if device == "cuda":
+        torch.cuda.manual_seed(seed)  # takes effect when CUDA starts
+    module = source.create(arguments)
+    if not isinstance(module, nn.Module):
+        raise StepError(f"step: expected a torch.nn.Module, found {module!r:.60}")
+    if not needs_data or source.data is not None:
+        return module, source.data
+    if not hasattr(module, "load_data"):
+        raise StepError(
+            f"{type(module).__name__} has no data; give it a method load_data that returns a Dataset, "
+            "pass one to divco.run, or name a folder in dataset.path"
+        )
+
+    # All trials get the same data, even if load_data splits them at random.
+    Generators().seed("data")
+    return module, module.load_data()
+
+
+def _set_numbers(module: nn.Module, given: Mapping[str, float]) -> Json:
+    """Gives each `divco.number` the trial's value. Returns their defaults, by their fields."""
+    numbers = dict(steps.created_numbers)
+    for _, value in objects.walk({"step": module}):
+        if isinstance(value, Tensor) and hasattr(value, "divco_number"):
+            name, default = value.divco_number
+            numbers[name] = default
+            value.fill_(given.get(name, default))
+    return {f"numbers.{name}": default for name, default in numbers.items()}
+
+
+def _read_defaults(module: nn.Module) -> Json:
+    """Returns the attributes `weights` and `optimizers` by their fields. The server checks them."""
+    defaults: Json = {}
+
+    def add(path: str, value: object) -> None:
+        if isinstance(value, Mapping):
+            for name, inner in value.items():
+                add(f"{path}.{name}", inner)
+        elif value is not None:
+            plain = value.item() if hasattr(value, "item") else value
+            defaults[path] = plain if isinstance(plain, (int, float, str)) else repr(plain)
+
+    for group in ("weights", "optimizers"):
+        if isinstance(getattr(module, group, None), Mapping):  # the module may use the name for something else
+            add(group, getattr(module, group))
+    return defaults
+
+
+def _describe_rows(rows: Rows, is_exact: bool) -> Json:
+    return {
+        "count": rows.count,
+        "held_out": rows.held_out_count,
+        "is_weighted": rows.weights is not None,
+        "fingerprint": rows.fingerprint(is_exact),
+    }
+
+
+def _list_versions(*roots: object) -> dict[str, str]:
+    """Returns the versions of Python, PyTorch, and the libraries whose objects the step and its data have."""
+    modules = {type(value).__module__ for _, value in objects.walk({"": roots})}
+    packages = {str(module).partition(".")[0] for module in modules} | {"torch", "numpy"}
+    versions = {"python": platform.python_version()}
+    for name in sorted(packages - sys.stdlib_module_names - {"divco"}):
+        if version := getattr(sys.modules.get(name), "__version__", None):
+            versions[name] = str(version)
+    return versions
+
+
+def _read_curves(computed: Computed) -> list[dict[str, float]]:
+    """Returns the values of each shard. A GPU waits only once."""
+    on_gpu = [value for curves in computed.curves for value in curves.values() if value.is_cuda]
+    read = iter(torch.stack(on_gpu).tolist() if on_gpu else [])
+    return [
+        {name: next(read) if value.is_cuda else value.item() for name, value in curves.items()}
+        for curves in computed.curves
+    ]
