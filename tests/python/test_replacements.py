@@ -1,0 +1,165 @@
+"""Compares the child's replacements for GPU operators with PyTorch's kernels for CPUs. StepGpuTests runs it; by hand:
+
+PYTHONPATH=src/python python tests/python/test_replacements.py OnCpu
+PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_replacements.py OnGpu
+"""
+
+import contextlib
+import functools
+import itertools
+import unittest
+import warnings
+
+import torch
+from divco._child import replacements
+from torch.nn import functional as F
+from torch.testing import assert_close
+from torch.utils.checkpoint import checkpoint
+
+SOUND, IMAGE, VOLUME = (2, 3, 11), (2, 3, 7, 9), (2, 2, 5, 6, 7)
+
+
+def draw(shape, seed=0):
+    return torch.randn(shape, dtype=torch.float64, generator=torch.Generator().manual_seed(seed))
+
+
+def warp(x, **options):
+    """The grid depends on the input, as in a spatial transformer, and reaches beyond the border."""
+    axes = x.dim() - 2
+    grid = draw((2, *[3] * axes, axes), seed=1).to(x) + x.mean()
+    return F.grid_sample(x, grid, **options)
+
+
+def classify(x, **options):
+    labels = (draw((2, 7, 9), seed=2).abs() * 10).long() % 3
+    weights = torch.tensor([0.5, 1, 2]).to(x)
+    return F.cross_entropy(x, labels.to(x.device), weights, ignore_index=1, **options)
+
+
+def unpool(x):
+    if x.dim() == 4:
+        return F.max_unpool2d(*F.max_pool2d(x, 2, return_indices=True), 2, output_size=x.shape)
+    return F.max_unpool3d(*F.max_pool3d(x, 2, return_indices=True), 2, output_size=x.shape)
+
+
+def pool_fractions(x):
+    starts = draw((*x.shape[:2], x.dim() - 2), seed=3).sigmoid().to(x)
+    pool = F.fractional_max_pool2d if x.dim() == 4 else F.fractional_max_pool3d
+    return pool(x, 2, 3, _random_samples=starts)
+
+
+def list_cases(is_thorough):
+    """Yields the shape of an input and a function. Unless thorough, each operator gets one set of options."""
+
+    def case(shape, function, **options):
+        return shape, functools.partial(function, **options)
+
+    def choose(*choices):
+        return itertools.islice(itertools.product(*choices), None if is_thorough else 1)
+
+    sizes = [{"scale_factor": 1.7}, {"size": 4}, {"size": 1}, {"scale_factor": 0.6}]
+    for size, align in choose(sizes, [False, True]):
+        for shape, mode in [(SOUND, "linear"), (IMAGE, "bilinear"), (IMAGE, "bicubic"), (VOLUME, "trilinear")]:
+            yield case(shape, F.interpolate, mode=mode, align_corners=align, **size)
+        for mode in ("bilinear", "bicubic"):
+            yield case(IMAGE, F.interpolate, mode=mode, align_corners=align, antialias=True, **size)
+    for padding, align in choose(["zeros", "border", "reflection"], [True, False]):
+        for shape, mode in [(IMAGE, "bilinear"), (IMAGE, "nearest"), (IMAGE, "bicubic"), (VOLUME, "bilinear")]:
+            yield case(shape, warp, mode=mode, padding_mode=padding, align_corners=align)
+    for ceil, counts, divisor in choose([True, False], [False, True], [None, 5]):
+        options = {"ceil_mode": ceil, "count_include_pad": counts, "divisor_override": divisor}
+        yield case(VOLUME, F.avg_pool3d, kernel_size=(2, 3, 3), stride=2, padding=1, **options)
+    for (reduction,) in choose(["mean", "sum", "none"]):
+        yield case(IMAGE, classify, reduction=reduction)
+    for mode in ("reflect", "replicate"):
+        yield case(SOUND, F.pad, pad=(3, 10), mode=mode)
+        yield case(IMAGE, F.pad, pad=(1, 2, 3, 0), mode=mode)
+        yield case(VOLUME, F.pad, pad=(1, 2, 0, 3, 2, 1), mode=mode)
+    yield case(SOUND, F.pad, pad=(-2, 4), mode="reflect")
+    yield case(IMAGE, F.interpolate, size=(3, 4), mode="area")
+    yield case(SOUND, F.adaptive_avg_pool1d, output_size=4)
+    yield case(IMAGE[1:], F.adaptive_avg_pool2d, output_size=(3, 12))
+    yield case(VOLUME, F.adaptive_avg_pool3d, output_size=(2, 4, 3))
+    yield case(SOUND, F.adaptive_max_pool1d, output_size=4)
+    yield case(IMAGE, F.adaptive_max_pool2d, output_size=(3, 4))
+    yield case(VOLUME, F.adaptive_max_pool3d, output_size=(2, 4, 3))
+    yield case(VOLUME[1:], F.avg_pool3d, kernel_size=2)
+    yield case(VOLUME, F.max_pool3d, kernel_size=3, stride=2, padding=1)
+    for shape in (IMAGE, VOLUME):
+        yield case(shape, unpool)
+        yield case(shape, pool_fractions)
+
+
+def differentiate(function, x, penalizes):
+    """Returns the output and the input's gradient, and optionally the gradient of a penalty on that gradient."""
+    x = x.detach().requires_grad_()
+    output = function(x)
+    loss = (output.square() * draw(output.shape, seed=4).to(output)).sum()
+    (gradient,) = torch.autograd.grad(loss, x, create_graph=penalizes)
+    second = torch.autograd.grad(gradient.square().sum(), x) if penalizes else []
+    return [tensor.detach().cpu() for tensor in (output, gradient, *second)]
+
+
+@contextlib.contextmanager
+def replace(backend):
+    library = replacements.register(backend)
+    try:
+        yield
+    finally:
+        library._destroy()
+
+
+class OnCpu(unittest.TestCase):
+    def test_the_first_two_derivatives_are_those_of_pytorch(self):
+        for shape, function in list_cases(is_thorough=True):
+            with self.subTest(function=function, shape=shape):
+                penalizes = function.func is not warp  # PyTorch has no second derivative for it
+                expected = differentiate(function, draw(shape), penalizes)
+                with replace("CPU"):
+                    assert_close(differentiate(function, draw(shape), penalizes), expected)
+
+    def test_grid_sample_gets_a_second_derivative(self):
+        for mode in ("bilinear", "bicubic"):
+            function = functools.partial(warp, mode=mode, align_corners=False)
+            with replace("CPU"):
+                torch.autograd.gradgradcheck(function, draw((2, 1, 3, 4)).requires_grad_())
+
+
+class OnGpu(unittest.TestCase):
+    def setUp(self):
+        torch.use_deterministic_algorithms(True)
+
+    def test_deterministic_mode_accepts_every_case(self):
+        for shape, function in list_cases(is_thorough=False):
+            with self.subTest(function=function, shape=shape):
+                x = draw(shape).float()
+                with replace("CPU"):
+                    expected = differentiate(function, x, penalizes=True)
+                with replace("CUDA"):
+                    found = differentiate(function, x.cuda(), penalizes=True)
+                assert_close(found, expected, rtol=1e-3, atol=1e-3)
+
+    def test_autocast_keeps_its_types(self):
+        for shape, function in list_cases(is_thorough=False):
+            with self.subTest(function=function, shape=shape), torch.autocast("cuda", torch.bfloat16):
+                x = draw(shape).bfloat16().cuda()
+                torch.use_deterministic_algorithms(True, warn_only=True)
+                with warnings.catch_warnings():
+                    warnings.simplefilter("ignore")
+                    expected = differentiate(function, x, penalizes=False)
+                torch.use_deterministic_algorithms(True)
+                with replace("CUDA"):
+                    found = differentiate(function, x, penalizes=False)
+                self.assertEqual([tensor.dtype for tensor in found], [tensor.dtype for tensor in expected])
+
+    def test_they_work_in_a_checkpoint_and_in_inference_mode(self):
+        x = draw(IMAGE).float()
+        function = functools.partial(checkpoint, warp, use_reentrant=False, align_corners=False)
+        with replace("CUDA"):
+            assert_close(differentiate(function, x.cuda(), False), differentiate(function, x, False))
+            with torch.inference_mode():
+                assert_close(classify(x.cuda()).cpu(), classify(x))
+
+
+if __name__ == "__main__":
+    unittest.main()
