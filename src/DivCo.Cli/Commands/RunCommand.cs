@@ -112,7 +112,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                     IsForSteps = StepFields.HasStep(spec),
                 }
         );
-        if (devices is [{ Gpus.Count: > 0 } only] && arguments.GetValue(Arguments.Devices) is null)
+        if (
+            devices is [{ Gpus.Count: > 0 } only]
+            && arguments.GetValue(Arguments.Devices) is null
+            && !StepFields.HasStep(spec)
+        )
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
             options = [options.Single() with { ChooseDevices = () => ChooseGpus(only, folder.Layout) }];
@@ -247,7 +251,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         }
 
         // Use all GPUs that the user asked for. Limit CPU devices to what the sweep needs, because even an idle CPU device has its own thread.
-        var areAllTaken = given is { DependsOnGpus: true };
+        // A step takes no memory on the GPUs that it doesn't use, and they replace those that fail.
+        var areAllTaken =
+            given is { DependsOnGpus: true }
+            || (processes == 1 && machine.Gpus.Count > 0 && StepFields.HasStep(complete));
         return DeviceAssignment.Assign(
             machine,
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),

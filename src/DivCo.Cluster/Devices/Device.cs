@@ -5,10 +5,12 @@ namespace DivCo.Cluster.Devices;
 /// <param name="Silo">Name of the silo that has the device.</param>
 /// <param name="HardwareClass">Devices of one hardware class compute equal results bit for bit. A trial uses devices of only one class. This is the class for the built-in tasks; it's empty if the device can't train them.</param>
 /// <param name="Exchange">Address at which the silo receives gradients.</param>
-/// <param name="Incarnation">Random id of the silo's process, which changes with every restart.</param>
+/// <param name="Incarnation">Random id of the silo's process, which changes with every restart. A device that restarts alone gets a suffix.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record Device(string Id, string Silo, string HardwareClass, Uri Exchange, string Incarnation)
 {
+    private const char RestartMark = '+';
+
     /// <summary>Model of the GPU or of the processor.</summary>
     public string Model { get; init; } = "";
 
@@ -38,6 +40,20 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Returns the hardware class for one kind of trial. Empty if the device can't train it.</summary>
     /// <param name="hasStep">True if the trial's step runs in Python.</param>
     public string GetClass(bool hasStep) => hasStep ? StepHardwareClass : HardwareClass;
+
+    /// <summary>Returns the device after a restart that leaves its process alone. Its workers have lost their states, and it needs a test.</summary>
+    /// <param name="count">The number of such restarts in this process, including this one.</param>
+    public Device Restart(int count) =>
+        this with
+        {
+            Incarnation = $"{GetProcess()}{RestartMark}{count}",
+            HardwareClass = "",
+            StepHardwareClass = "",
+            IsUntested = true,
+        };
+
+    /// <summary>Returns the random id of the silo's process.</summary>
+    public string GetProcess() => Incarnation.Split(RestartMark)[0];
 
     /// <summary>Returns true for the same device in the same process. Its state changes from one announcement to the next, and doesn't count.</summary>
     public bool Equals(Device? other) =>

@@ -347,12 +347,12 @@ internal static class Server
 
         builder.Services.AddGradientExchange();
         builder.Services.AddSingleton<LocalDevices>();
-        builder.Services.AddSingleton<Func<LocalDevice, TrainingSession>>(services =>
-            device =>
+        builder.Services.AddSingleton<Func<LocalDevice, Device, TrainingSession>>(services =>
+            (owner, device) =>
                 ActivatorUtilities.CreateInstance<TrainingSession>(
                     services,
-                    device.Device,
-                    CreateTrialFactory(services, device, options.Simulation)
+                    device,
+                    CreateTrialFactory(services, owner, options.Simulation)
                 )
         );
         builder.Services.AddSingleton<ActiveSilos>();

@@ -68,12 +68,26 @@ internal static class CrashLimit
     }
 
     /// <summary>Counts the restart after a fault as a crash, because the device has passed its test.</summary>
-    public static TrialState CountFault(TrialState state, DeviceFault fault, TrialView view) =>
-        CountCrash(state, view, fault.Device.Silo, $": {fault.Cause}", fault.WasAlone);
+    public static TrialState CountFault(TrialState state, DeviceFault fault, TrialView view)
+    {
+        var counted = CountCrash(state, view, fault.Device.Silo, $": {fault.Cause}", fault.WasAlone);
+        if (!fault.IsInChild)
+        {
+            return counted;
+        }
+
+        var reason =
+            counted.Phase == TrialPhase.Failed
+                ? $"its step failed {MaxCrashes} times without progress in between, on GPUs that then passed their test: {fault.Cause}; "
+                    + $"check its code; its checkpoints are kept, and 'divco resume {counted.Lease?.TrialId ?? "TRIAL"}' tries again"
+                : $"its step failed on a GPU that works (failure {counted.Crashes.Count} since its last progress): {fault.Cause}";
+        return counted with { Reason = reason };
+    }
 
     private static bool IsDown(Device watched, Lease lease, QuorumView? quorum) =>
         quorum?.Lost.Contains(watched.Id) == true
-        || lease.Devices.Any(device => device.Silo == watched.Silo && device.Incarnation != watched.Incarnation);
+        || lease.Devices.Any(device => device.Silo == watched.Silo && device.GetProcess() != watched.GetProcess())
+        || lease.Devices.Any(device => device.Id == watched.Id && device.Incarnation != watched.Incarnation);
 
     /// <param name="cause">Empty, or a colon and the cause.</param>
     /// <param name="wasAlone">False if another trial may have caused the crash, so that it must not be the last one.</param>

@@ -4,7 +4,7 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>
 /// Pure functions that decide whether a trial or its device has caused a fault. The trial moves to another device at once. The device's server
-/// restarts, and tests it. If it fails, the trial is cleared. If it passes, <see cref="CrashLimit"/> counts a crash for the trial.
+/// restarts, or for a step in Python only the device, and tests it. If it fails, the trial is cleared. If it passes, <see cref="CrashLimit"/> counts a crash for the trial.
 /// </summary>
 internal static class FaultBlame
 {
@@ -39,7 +39,7 @@ internal static class FaultBlame
         {
             faults = faults with
             {
-                Open = [.. faults.Open, fault with { WasAlone = state.Lease?.IsExclusive == true }],
+                Open = [.. faults.Open, fault with { WasAlone = fault.IsInChild || state.Lease?.IsExclusive == true }],
             };
         }
         else if (faults.Count > MaxExcuses)
@@ -150,7 +150,6 @@ public sealed record DeviceFaults
 
     public DeviceNeeds Needs { get; init; } = DeviceNeeds.None;
 
-    /// <summary>Returns true if a device's process ends because of one of these faults.</summary>
-    internal bool Explain(Device device) =>
-        Open.Any(fault => fault.Device.Silo == device.Silo && fault.Device.Incarnation == device.Incarnation);
+    /// <summary>Returns true if a device restarts because of one of these faults.</summary>
+    internal bool Explain(Device device) => Open.Any(fault => fault.Restarts(device));
 }

@@ -45,6 +45,50 @@ public sealed class DeviceLeasesTests
     }
 
     [Fact]
+    public void A_step_gets_devices_by_its_own_class_also_on_servers_without_libtorch()
+    {
+        Device[] devices =
+        [
+            ForSteps("a", "x"),
+            Of("b", 0) with
+            {
+                StepHardwareClass = "x",
+            },
+            Of("c", 0) with
+            {
+                StepHardwareClass = "y",
+            },
+        ];
+        var lease = Acquire(new("t/0", 2) { HasStep = true }, devices).Lease!;
+        Assert.Equal(devices[..2], lease.Devices);
+        Assert.Equal("x", lease.GetClass());
+        Assert.Equal(devices[1..], Acquire(new("t/0", 2), devices).Lease!.Devices);
+
+        var small = lease with { Devices = [devices[1]], Min = 1 };
+        var grown = LeaseGrowth.Decide(DeviceLeases.Grant(new(), small), devices, [], "t/0", small.Token, max: 3);
+        Assert.Equal(devices[..2], grown.Lease!.Devices);
+    }
+
+    [Fact]
+    public void A_built_in_task_says_why_it_gets_no_device_without_libtorch()
+    {
+        var decision = Acquire(new("t/0", 1), ForSteps("a", "x"));
+        Assert.True(decision is { Lease: null, HasProblem: true });
+        Assert.Mentions(decision.Reason, "server a", "install-torch");
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Steps_and_built_in_tasks_wait_in_one_queue(bool firstHasStep)
+    {
+        Device[] devices = [Of("a", 0) with { StepHardwareClass = "x" }, Of("a", 1) with { StepHardwareClass = "x" }];
+        var busy = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, [devices[0]]));
+        WaitingTrial[] waiting = [new("u/0", 2) { HasStep = firstHasStep }, new("v/0", 1) { HasStep = !firstHasStep }];
+        Assert.Empty(DeviceLeases.GrantWaiting(busy, devices, waiting).Granted);
+    }
+
+    [Fact]
     public void Without_its_class_a_trial_gets_another_only_if_a_user_accepts_that()
     {
         var begun = new WaitingTrial("t/0", 2) { HardwareClass = "gone" };
@@ -165,6 +209,16 @@ public sealed class DeviceLeasesTests
             ServerUse.List(state, _devices, [("a", ""), ("b", ""), ("control", "")]).Select(server => server.IsIdle)
         );
     }
+
+    private static LeaseDecision Acquire(WaitingTrial waiter, params Device[] devices) =>
+        DeviceLeases.Decide(new(), devices, [waiter], waiter.TrialId, waiter.Min, waiter.Max);
+
+    private static Device ForSteps(string silo, string hardware) =>
+        Of(silo, 0, hardware: "") with
+        {
+            StepHardwareClass = hardware,
+            WithoutLibtorch = "run divco install-torch",
+        };
 
     private static Device Of(string silo, int index, string hardware = "cpu") =>
         new($"{silo}/cpu{index}", silo, hardware, new Uri("http://127.0.0.1:1"), "1");

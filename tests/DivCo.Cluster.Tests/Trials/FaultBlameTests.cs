@@ -66,6 +66,29 @@ public sealed class FaultBlameTests
     }
 
     [Fact]
+    public void A_step_that_fails_on_three_GPUs_that_work_ends_its_trial_and_blames_no_server()
+    {
+        for (var number = 0; number < 3; number++)
+        {
+            Meet(Gpu(number), DeviceFaultKind.Error, isInChild: true);
+        }
+
+        Assert.Equal(TrialPhase.Failed, _state.Phase);
+        Assert.Mentions(_state.Reason, "step", "3 times", "fault of a/gpu2", "divco resume t/0");
+    }
+
+    [Fact]
+    public void A_GPU_that_restarts_alone_is_no_crash_for_the_other_devices_of_its_server()
+    {
+        var lease = new Lease("t/0", 1, [Gpu(0), Gpu(1).Restart(1)]);
+        _state = TrialLifecycle.AssignLease(_state, lease) with { Crashes = new() { Watched = [Gpu(0)] } };
+        Assert.Null(CrashLimit.Check(_state, new TrialView(lease, "", null, _now)));
+
+        var fault = new DeviceFault(Gpu(1), 1, DeviceFaultKind.Error, "") { IsInChild = true };
+        Assert.Equal([false, true, false], new[] { Gpu(0), Gpu(1), Gpu(1).Restart(1) }.Select(fault.Restarts));
+    }
+
+    [Fact]
     public void A_trial_returns_to_a_suspect_only_if_there_is_no_other_device()
     {
         Meet(Gpu(0), DeviceFaultKind.Hang);
@@ -119,11 +142,12 @@ public sealed class FaultBlameTests
         DeviceLeases.Decide(new(), devices, [new("t/0", 1) { Needs = _state.Faults.Needs }], "t/0", 1, 1);
 
     /// <summary>Lets the trial meet a fault, and the device's server restart. Returns true if the fault counts against the device.</summary>
-    private bool Meet(Device device, DeviceFaultKind kind, bool passesTest = true)
+    private bool Meet(Device device, DeviceFaultKind kind, bool passesTest = true, bool isInChild = false)
     {
         var lease = new Lease("t/0", 1, [device]) { IsExclusive = _state.Crashes.IsLastTry };
         var fault = new DeviceFault(device, _state.Faults.Epoch + 1, kind, $"fault of {device.Id}")
         {
+            IsInChild = isInChild,
             WasFrugal = _state.Faults.WasCrowded,
         };
         (_state, var blamesDevice) = FaultBlame.Record(TrialLifecycle.AssignLease(_state, lease), fault);

@@ -8,12 +8,12 @@ using DivCo.Training.Torch;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>One device of this process, which is usable or set aside. Only GPUs are ever set aside; <see cref="GpuHistory"/> has the rules.</summary>
-/// <param name="openSession">Creates the device's session.</param>
+/// <param name="openSession">Creates the session for an incarnation of the device.</param>
 internal sealed class LocalDevice(
     DeviceSlot slot,
     string incarnation,
     ServerOptions options,
-    Func<LocalDevice, TrainingSession> openSession,
+    Func<LocalDevice, Device, TrainingSession> openSession,
     TimeProvider time,
     ILogger log
 )
@@ -23,8 +23,17 @@ internal sealed class LocalDevice(
 
     private volatile GpuHistory _history = new();
 
+    /// <summary>Why the device waits for its restart. Null if it doesn't.</summary>
+    private volatile string? _restartCause;
+
+    private int _restarts;
+
     /// <summary>The device as the server announces it now.</summary>
-    public Device Device { get; private set; } =
+    public Device Device
+    {
+        get => _restartCause is { } cause ? field with { SetAside = cause } : field;
+        private set;
+    } =
         new($"{options.Name}/{slot.Name}", options.Name, "", options.ExchangeAddress, incarnation)
         {
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
@@ -53,7 +62,7 @@ internal sealed class LocalDevice(
     {
         if (Gpu is null)
         {
-            Use(UsesLibtorch(options) ? ComputeDevice.Cpu : null);
+            Use(Device, UsesLibtorch(options) ? ComputeDevice.Cpu : null);
             return null;
         }
 
@@ -81,6 +90,12 @@ internal sealed class LocalDevice(
     /// <returns>Why the server must restart. Null if it needn't.</returns>
     public string? Review(Func<Gpu, string?> testInChild)
     {
+        if (_restartCause is not null)
+        {
+            RestartIfRetired(testInChild);
+            return null;
+        }
+
         var isDue = _history.SetAside is null
             ? Session is null
             : _history.IsTestDue(options.Patience, time.GetUtcNow());
@@ -102,7 +117,17 @@ internal sealed class LocalDevice(
     /// <inheritdoc cref="Gpu.ReadTakenBytes" path="/summary"/>
     public long ReadTakenBytes() => Gpu?.ReadTakenBytes(Compute) ?? 0;
 
-    /// <summary>Notes a fault for the server's next process.</summary>
+    /// <summary>
+    /// Asks for a new session and a test of the GPU, once the present session has retired. That's enough after a fault in a child, and trials see
+    /// the same as after a restart of the server.
+    /// </summary>
+    public void RequestRestart(string cause)
+    {
+        log.LogWarning("{Device}, {Gpu}, gets no trials until it has passed a test: {Reason}", Device.Id, Gpu, cause);
+        _restartCause = cause;
+    }
+
+    /// <summary>Notes a fault, also for the server's next process.</summary>
     public void AddFault(DeviceFault fault)
     {
         if (Gpu is not null)
@@ -117,13 +142,46 @@ internal sealed class LocalDevice(
     private static string ModelOf(DeviceSlot slot) =>
         slot.Gpu is { } gpu ? $"{gpu.Model} (cuda:{gpu.Number})" : Processor.Model;
 
+    private void RestartIfRetired(Func<Gpu, string?> testInChild)
+    {
+        if (Session is not { HasRetired: true } retired)
+        {
+            return;
+        }
+
+        // Trials conclude from the first state of the new incarnation who is to blame, so the test comes first.
+        var isFull = IsFull();
+        var failure = isFull ? null : testInChild(Gpu!);
+        Session = null;
+        retired.Dispose();
+        if (failure is not null)
+        {
+            log.LogWarning("{Device}, {Gpu}, is set aside: {Reason}", Device.Id, Gpu, failure);
+            _history = _history.FailTest(failure, time.GetUtcNow());
+            TrySave(_history);
+        }
+
+        var restarted = Device.Restart(++_restarts);
+        if (failure is null && !isFull)
+        {
+            Use(restarted, Compute);
+        }
+        else
+        {
+            Device = restarted;
+        }
+
+        _restartCause = null;
+        Publish();
+    }
+
     private bool IsFull() => GpuHistory.ExplainFull(ReadTakenBytes(), Device.MemoryBytes) is not null;
 
-    private void Use(ComputeDevice? compute)
+    private void Use(Device device, ComputeDevice? compute)
     {
         Compute = compute;
-        Session ??= openSession(this);
-        Device = Device with
+        Session ??= openSession(this, device);
+        Device = device with
         {
             HardwareClass = options.Simulation is null ? compute?.HardwareClass ?? "" : Simulation.Name,
             StepHardwareClass = StepHardwareClass,
@@ -137,7 +195,7 @@ internal sealed class LocalDevice(
         if (!UsesLibtorch(options))
         {
             // The GPU's memory belongs to the children, and each of them tests the GPU when it starts.
-            Use(compute: null);
+            Use(Device, compute: null);
             return null;
         }
 
@@ -164,7 +222,7 @@ internal sealed class LocalDevice(
         TrySave(_history);
         if (test.IsCompletedSuccessfully)
         {
-            Use(test.GetAwaiter().GetResult());
+            Use(Device, test.GetAwaiter().GetResult());
         }
 
         return test.Exception?.InnerException;

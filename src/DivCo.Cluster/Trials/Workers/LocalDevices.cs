@@ -13,7 +13,7 @@ internal sealed class LocalDevices : IDisposable
     /// <exception cref="TorchUnusableException">libtorch can't use any of the GPUs, and waiting won't help.</exception>
     public LocalDevices(
         ServerOptions options,
-        Func<LocalDevice, TrainingSession> openSession,
+        Func<LocalDevice, Device, TrainingSession> openSession,
         TimeProvider time,
         ILogger<LocalDevices> log
     )

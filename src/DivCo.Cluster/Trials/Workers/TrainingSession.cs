@@ -142,6 +142,18 @@ internal sealed class TrainingSession : IDisposable
     /// <summary>True if the worker has used up half of its time without progress.</summary>
     public bool IsStalled => _watch?.Obstacle is not null;
 
+    /// <summary>True if the device accepts no more trials, and its thread has nothing left to do.</summary>
+    public bool HasRetired
+    {
+        get
+        {
+            lock (_gate)
+            {
+                return _isDraining && _trial is null && _actions.Count == 0 && _busyFor is null;
+            }
+        }
+    }
+
     /// <summary>Samples the worker's progress, and does what <see cref="StallWatch"/> decides. Call it about once a second.</summary>
     /// <param name="elapsed">Time since the last call.</param>
     public void Watch(TimeSpan patience, TimeSpan elapsed)
@@ -327,7 +339,7 @@ internal sealed class TrainingSession : IDisposable
     }
 
     /// <summary>
-    /// Takes the device out of service until the server has restarted. The worker saves its state by itself, because it can't train in a last quorum.
+    /// Takes the device out of service until it or its server has restarted. The worker saves its state by itself, because it can't train in a last quorum.
     /// </summary>
     private void Retire(WorkerTrial trial)
     {
