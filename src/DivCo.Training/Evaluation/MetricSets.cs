@@ -200,13 +200,9 @@ internal static class MetricSets
         var features = real.Features!;
         if (real.Gaussian is { } gaussian)
         {
-            var fitted = Gaussian.Fit(generated);
-            var distance = FrechetDistance.Compute(gaussian, fitted);
-            yield return (MetricNames.Frechet, distance);
-            yield return (
-                MetricNames.FrechetError,
-                double.IsNaN(distance) ? distance : FrechetDistance.ComputeError(gaussian, fitted, generated)
-            );
+            var distance = FrechetDistance.Measure(gaussian, generated);
+            yield return (MetricNames.Frechet, distance.Value);
+            yield return (MetricNames.FrechetError, distance.Error);
         }
 
         if (settings.Wants(MetricNames.Kernel, MetricNames.KernelError))

@@ -1,6 +1,7 @@
 """The first three stages of the ResNet18 that comes with the program. .build/ExtractResNet18.cs describes its file."""
 
 import hashlib
+import pathlib
 
 import torch
 from torch import Tensor, nn
@@ -14,22 +15,25 @@ _SHA256 = "90720d879a1bbe51b17869fd0c3f8a97eda70af9e908bcc6ba68af985dea802b"
 class ResNet18(nn.Module):
     """Returns the result of each stage for images [rows, 1 or 3, H, W] in [-1, 1].
 
-    Raises OSError if the program's file with the weights is missing or damaged.
+    `path` names the file with the weights; by default, it's the one beside the program.
+    Raises OSError if that file is missing or damaged.
     """
 
     offset: Tensor
 
-    def __init__(self) -> None:
+    def __init__(self, stages: int = 3, path: pathlib.Path | None = None) -> None:
         super().__init__()
         self.stem = nn.Conv2d(3, 64, 7, 2, 3)
         self.stages = nn.ModuleList(
             nn.Sequential(_Block(inputs, width), _Block(width, width))
-            for inputs, width in ((64, 64), (64, 128), (128, 256))
+            for inputs, width in ((64, 64), (64, 128), (128, 256))[:stages]
         )
         # The network expects blue, green and red from 0 to 255, minus their means in ImageNet.
         self.register_buffer("offset", 127.5 - torch.tensor([103.06, 115.90, 123.15]).view(1, 3, 1, 1))
         parameters = list(self.parameters())
-        for parameter, values in zip(parameters, _read_weights().split([one.numel() for one in parameters])):
+        sizes = [parameter.numel() for parameter in parameters]
+        weights = _read_weights(path or find_program().with_name("resnet18.weights"))
+        for parameter, values in zip(parameters, weights[: sum(sizes)].split(sizes)):
             parameter.detach().copy_(values.view_as(parameter))
 
     def forward(self, images: Tensor) -> list[Tensor]:
@@ -48,8 +52,7 @@ class _Block(nn.Module):
         return F.relu(self.second(self.first(x).relu()) + self.shortcut(x))
 
 
-def _read_weights() -> Tensor:
-    path = find_program().with_name("resnet18.weights")
+def _read_weights(path: pathlib.Path) -> Tensor:
     content = bytearray(path.read_bytes())
     if hashlib.sha256(content).hexdigest() != _SHA256:
         raise OSError(f"{path} is damaged, or belongs to another release; install divco again")

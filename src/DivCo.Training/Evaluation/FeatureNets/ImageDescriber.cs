@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
-using static TorchSharp.torch.nn;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 
@@ -10,8 +9,6 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// <param name="data">The data set that has the images.</param>
 internal sealed class ImageDescriber(Dataset data, int channels, ImageSize size) : IDisposable
 {
-    public const int ThumbnailSide = 16;
-
     // With 160 images, the third stage adds time and bias, and didn't rank checkpoints better.
     private readonly ILayoutNet _net = PhotoFeatures.Suit(data, channels)
         ? new PhotoFeatures(size, stages: 2, ComputeDevice.Cpu)
@@ -22,10 +19,6 @@ internal sealed class ImageDescriber(Dataset data, int channels, ImageSize size)
     /// <summary>Number of images for one call. It's fixed, because another number would change the last bits of the results.</summary>
     public int Rows => (int)Math.Clamp((1 << 22) / ((long)channels * size.Pixels), 1, 16);
 
-    /// <param name="images">[images, C, H, W].</param>
-    public static float[][] CreateThumbnails(Tensor images) =>
-        ReadRows(functional.adaptive_avg_pool2d(images.slice(1, 0, 3, 1), [ThumbnailSide, ThumbnailSide]));
-
     /// <param name="images">[images, C, H, W] in [-1, 1], on any device.</param>
     public ImageDescription[] Describe(Tensor images)
     {
@@ -33,7 +26,8 @@ internal sealed class ImageDescriber(Dataset data, int channels, ImageSize size)
         var host = new HostTensor<float>(images.shape);
         ComputeDevice.Read(images.to(float32), host.Values);
         var (features, layouts) = ComputeDevice.Cpu.Evaluate(() => _net.Describe(host.Tensor));
-        var rows = ReadRows(features).Zip(ReadRows(layouts), CreateThumbnails(host.Tensor));
+        var thumbnails = ReadRows(host.Tensor).Select(image => ImageDescription.CreateThumbnail(image, size));
+        var rows = ReadRows(features).Zip(ReadRows(layouts), thumbnails);
         return [.. rows.Select(row => new ImageDescription(row.First, row.Second, row.Third))];
     }
 

@@ -11,7 +11,10 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// The default features of grey and colour images: the mean responses of <see cref="ResNet18"/> from its second stage on. The network sees the whole
 /// image, with at most 64 x 64 pixels. Of a larger image, it also sees four patches at their own size, which show blur and noise.
 /// </summary>
-/// <remarks>Only the size of the images decides what the network sees. So values of short and long trials can be compared.</remarks>
+/// <remarks>
+/// Only the size of the images decides what the network sees. So values of short and long trials can be compared. After a change, change
+/// _child/features.py too, and raise the metrics' version.
+/// </remarks>
 internal sealed class PhotoFeatures(ImageSize size, int stages, ComputeDevice device) : ILayoutNet
 {
     private const int MostPixels = 64 * 64;

@@ -1,6 +1,5 @@
-using DivCo.Training.Torch;
-using TorchSharp;
-using static TorchSharp.torch;
+using System.Numerics.Tensors;
+using MathNet.Numerics.LinearAlgebra;
 
 namespace DivCo.Training.Evaluation.Metrics;
 
@@ -53,87 +52,40 @@ internal sealed class FeatureRows
 
         return new FeatureRows(values, Length);
     }
-}
 
-/// <summary>
-/// Inner products and distances between all rows of two sets. They are computed in float64 by libtorch's matrix product, which gives the same bits on
-/// all machines of the same hardware class (same CPU instruction set and libtorch version). The results come in blocks, so the matrix of all pairs is
-/// never in memory.
-/// </summary>
-internal static class RowProducts
-{
-    private const int BlockRows = 256;
-    private const int FewestRows = 32;
-    private const int BlockValues = 1 << 19; // with many columns, a block has fewer rows
-
-    private static readonly Scalar _one = 1.ToScalar();
-    private static readonly Scalar _minusTwo = (-2).ToScalar();
-
-    /// <summary>Receives the inner products or distances between row <paramref name="row"/> of the first set and all rows of the second.</summary>
-    public delegate void TakeRow(int row, ReadOnlySpan<double> values);
-
-    /// <summary>
-    /// Calls <paramref name="take"/> for every row x of <paramref name="rows"/>, with its inner products x·y with all rows y of
-    /// <paramref name="columns"/>.
-    /// </summary>
-    public static void Inner(FeatureRows rows, FeatureRows columns, TakeRow take)
+    /// <summary>Returns at most <paramref name="most"/> rows from <paramref name="start"/> on, as the columns of a matrix [length, rows].</summary>
+    public Matrix<double> ToColumns(int start = 0, int most = int.MaxValue)
     {
-        using var scope = NewDisposeScope();
-        var right = Matrix(columns, 0, columns.Count).t();
-        ForBlocks(rows, columns.Count, block => block.mm(right), BatchRunner.Inline, take);
+        var count = Math.Min(most, Count - start);
+        var values = new double[count * Length];
+        TensorPrimitives.ConvertChecked<float, double>(Values.Span.Slice(start * Length, values.Length), values);
+        return Matrix<double>.Build.Dense(Length, count, values);
     }
 
-    /// <summary>
-    /// Calls <paramref name="take"/> for every row x of <paramref name="rows"/>, with its squared distances |x - y|^2 from all rows y of
-    /// <paramref name="columns"/>. Rounding never makes them negative.
-    /// </summary>
-    public static void SquaredDistances(FeatureRows rows, FeatureRows columns, BatchRunner? runner, TakeRow take)
+    /// <summary>Returns <see cref="ToColumns"/>, with <paramref name="mean"/> subtracted from each column.</summary>
+    public Matrix<double> Centre(double[] mean, int start = 0, int most = int.MaxValue)
     {
-        using var scope = NewDisposeScope();
-        var right = Matrix(columns, 0, columns.Count);
-        var transposed = right.t();
-        var squares = right.mul(right).sum(dim: 1).unsqueeze(0);
-        ForBlocks(rows, columns.Count, Distances, runner ?? BatchRunner.Inline, take);
+        var columns = ToColumns(start, most);
+        for (var i = 0; i < columns.ColumnCount; i++)
+        {
+            var column = columns.AsColumnMajorArray().AsSpan(i * Length, Length);
+            TensorPrimitives.Subtract<double>(column, mean, column);
+        }
 
-        // |x|^2 + |y|^2 - 2 x·y. The inputs are float32 and the sum is float64, so cancellation costs only a few float64 ulps of the squared norms.
-        Tensor Distances(Tensor block) =>
-            block
-                .mul(block)
-                .sum(dim: 1, keepdim: true)
-                .add(squares, _one)
-                .add_(block.mm(transposed), _minusTwo)
-                .relu_();
+        return columns;
     }
 
-    /// <summary>Returns a range of rows as a new float64 tensor, [count, length].</summary>
-    public static Tensor Matrix(FeatureRows rows, int start, int count) =>
-        ComputeDevice
-            .Cpu.From(rows.Values.Span.Slice(start * rows.Length, count * rows.Length), count, rows.Length)
-            .to(float64);
-
-    private static void ForBlocks(
-        FeatureRows rows,
-        int columns,
-        Func<Tensor, Tensor> compute,
-        BatchRunner runner,
-        TakeRow take
-    )
+    /// <summary>Returns the mean of the rows, [length].</summary>
+    public double[] ComputeMean()
     {
-        var size = Math.Clamp(BlockValues / columns, FewestRows, BlockRows);
-        var row = 0;
-        foreach (var values in runner.Run("finding nearest neighbours", (rows.Count + size - 1) / size, Compute))
+        var sums = new double[Length];
+        var row = new double[Length];
+        for (var i = 0; i < Count; i++)
         {
-            for (var start = 0; start < values.Length; start += columns)
-            {
-                take(row++, values.AsSpan(start, columns));
-            }
+            TensorPrimitives.ConvertChecked<float, double>(Row(i), row);
+            TensorPrimitives.Add<double>(sums, row, sums);
         }
 
-        double[] Compute(long block)
-        {
-            using var scope = NewDisposeScope();
-            var start = (int)block * size;
-            return ComputeDevice.Read<double>(compute(Matrix(rows, start, Math.Min(size, rows.Count - start))));
-        }
+        return Array.ConvertAll(sums, sum => sum / Count);
     }
 }

@@ -1,6 +1,4 @@
-using DivCo.Training.Torch;
-using TorchSharp;
-using static TorchSharp.torch;
+using System.Numerics.Tensors;
 
 namespace DivCo.Training.Evaluation.Metrics;
 
@@ -9,7 +7,12 @@ namespace DivCo.Training.Evaluation.Metrics;
 /// <param name="Covariance">[n, n], row-major; symmetric and positive semidefinite up to rounding.</param>
 internal sealed record Gaussian(double[] Mean, double[] Covariance)
 {
+    private const int BlockRows = 1024;
+
     public bool IsFinite => Mean.All(double.IsFinite) && Covariance.All(double.IsFinite);
+
+    /// <summary>Sum of the variances of all dimensions.</summary>
+    public double TotalVariance => Enumerable.Range(0, Mean.Length).Sum(i => Covariance[i * (Mean.Length + 1)]);
 
     /// <summary>Computes the mean of the rows, and their covariance with divisor count - 1.</summary>
     /// <exception cref="ArgumentException">There are fewer than two rows.</exception>
@@ -20,12 +23,16 @@ internal sealed record Gaussian(double[] Mean, double[] Covariance)
             throw new ArgumentException("expected at least two rows to compute a covariance, found one", nameof(rows));
         }
 
-        using var scope = NewDisposeScope();
-        using var divisor = (rows.Count - 1).ToScalar();
-        var values = RowProducts.Matrix(rows, 0, rows.Count);
-        var mean = values.mean([0]);
-        var centred = values - mean;
-        var covariance = centred.t().mm(centred).div(divisor).contiguous();
-        return new Gaussian(ComputeDevice.Read<double>(mean), ComputeDevice.Read<double>(covariance));
+        var mean = rows.ComputeMean();
+        var covariance = new double[rows.Length * rows.Length];
+        for (var start = 0; start < rows.Count; start += BlockRows)
+        {
+            var features = rows.Centre(mean, start, BlockRows).Transpose();
+            var scatter = ColumnProducts.Compute(features, features);
+            TensorPrimitives.Add<double>(covariance, scatter.AsColumnMajorArray(), covariance);
+        }
+
+        TensorPrimitives.Divide<double>(covariance, rows.Count - 1, covariance);
+        return new Gaussian(mean, covariance);
     }
 }

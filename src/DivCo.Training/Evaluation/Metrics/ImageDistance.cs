@@ -1,8 +1,7 @@
+using System.Numerics.Tensors;
 using DivCo.Protocol;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Torch;
-using TorchSharp;
-using static TorchSharp.torch;
+using MathNet.Numerics.LinearAlgebra;
 
 namespace DivCo.Training.Evaluation.Metrics;
 
@@ -18,7 +17,7 @@ internal static class ImageDistance
     /// <summary>Fewer held-out images than this don't show how real images vary, so the metric uses training images.</summary>
     public const int LeastHeldOut = 10;
 
-    private static readonly Scalar _tiny = 1e-12.ToScalar();
+    private const double Tiny = 1e-12;
 
     /// <summary>Returns the metric, its error and its parts by their names.</summary>
     public static Dictionary<string, double> Report(Estimate realism, Estimate fit)
@@ -42,15 +41,12 @@ internal static class ImageDistance
     /// </summary>
     public static Estimate MeasureRealism(ImageDescription[] generated, ImageDescription[] real)
     {
-        var rows = JoinFeatures(generated);
-        var fitted = Gaussian.Fit(rows);
         var reference = Gaussian.Fit(JoinFeatures(real));
-        var distance = FrechetDistance.Compute(reference, fitted);
-        var error = double.IsNaN(distance) ? distance : FrechetDistance.ComputeError(reference, fitted, rows);
+        var distance = FrechetDistance.Measure(reference, JoinFeatures(generated));
 
         // If all real images are equal, there is no variance to divide by.
-        var variance = Enumerable.Range(0, rows.Length).Sum(i => reference.Covariance[i * (rows.Length + 1)]);
-        return Divide(new(distance, error), variance > 1e-9 ? variance : 1);
+        var variance = reference.TotalVariance;
+        return Divide(distance, variance > 1e-9 ? variance : 1);
 
         // A covariance needs two rows.
         static FeatureRows JoinFeatures(ImageDescription[] images) =>
@@ -60,9 +56,8 @@ internal static class ImageDistance
     /// <summary>Returns 1 minus the mean correlation between the layout of each image and that of its target.</summary>
     public static Estimate MeasureTargetFit(ImageDescription[] generated, ImageDescription[] targets)
     {
-        using var scope = NewDisposeScope();
-        var correlations = NormaliseLayouts(generated).mul_(NormaliseLayouts(targets)).sum(dim: 1);
-        return Estimate.Average([.. ComputeDevice.Read<double>(correlations).Select(correlation => 1 - correlation)]);
+        var correlations = NormaliseLayouts(generated).PointwiseMultiply(NormaliseLayouts(targets)).ColumnSums();
+        return Estimate.Average([.. correlations.Select(correlation => 1 - correlation)]);
     }
 
     /// <summary>Returns how often images would fit each other's labels better. A ridge regression on the real images predicts the labels.</summary>
@@ -75,14 +70,18 @@ internal static class ImageDistance
         float[][] realLabels
     )
     {
-        using var scope = NewDisposeScope();
-        var known = Centre(real.Select(image => image.Features));
-        var scatter = known.t().mm(known);
-        var diagonal = scatter.diagonal();
-        diagonal.add_(diagonal.mean().clamp_min(_tiny), Layers.One);
-        var weights = linalg.solve(scatter, known.t().mm(Centre(realLabels)));
-        var predicted = Centre(generated.Select(image => image.Features)).mm(weights);
-        return CountSwaps(predicted.mm(Centre(labels).t()), labels);
+        var known = Centre(real.Select(image => image.Features)).Transpose();
+        var scatter = ColumnProducts.Compute(known, known);
+        if (!double.IsFinite(scatter.Trace()))
+        {
+            return new(double.NaN, double.NaN);
+        }
+
+        var ridge = Math.Max(Tiny, scatter.Trace() / scatter.RowCount);
+        scatter.SetDiagonal(scatter.Diagonal() + ridge);
+        var weights = scatter.Cholesky().Solve(ColumnProducts.Compute(known, Centre(realLabels).Transpose()));
+        var predicted = ColumnProducts.Compute(weights, Centre(generated.Select(image => image.Features)));
+        return CountSwaps(ColumnProducts.Compute(predicted, Centre(labels)), labels);
     }
 
     /// <summary>
@@ -91,8 +90,7 @@ internal static class ImageDistance
     /// </summary>
     public static Estimate MeasureInputFit(ImageDescription[] generated, ImageDescription[] inputs)
     {
-        using var scope = NewDisposeScope();
-        var correlations = NormaliseLayouts(generated).mm(NormaliseLayouts(inputs).t());
+        var correlations = ColumnProducts.Compute(NormaliseLayouts(generated), NormaliseLayouts(inputs));
         return CountSwaps(correlations, Array.ConvertAll(inputs, input => input.Layout));
     }
 
@@ -123,10 +121,10 @@ internal static class ImageDistance
     /// swapped. Ties count half. Returns 0 if there is only one condition.
     /// </summary>
     /// <param name="scores">[images, their conditions].</param>
-    private static Estimate CountSwaps(Tensor scores, float[][] conditions)
+    private static Estimate CountSwaps(Matrix<double> scores, float[][] conditions)
     {
         const double Rounding = 1e-9;
-        var values = ComputeDevice.Read<double>(scores);
+        var values = scores.AsColumnMajorArray();
         var count = conditions.Length;
         if (!Array.TrueForAll(values, double.IsFinite))
         {
@@ -155,18 +153,24 @@ internal static class ImageDistance
         }
     }
 
-    /// <summary>Returns the directions in which the layouts differ from their mean, [images, L].</summary>
-    private static Tensor NormaliseLayouts(ImageDescription[] images)
+    /// <summary>Returns the directions in which the layouts differ from their mean, [L, images].</summary>
+    private static Matrix<double> NormaliseLayouts(ImageDescription[] images)
     {
         var centred = Centre(images.Select(image => image.Layout));
-        return centred.div_(centred.mul(centred).sum(dim: 1, keepdim: true).clamp_min(_tiny).sqrt());
+        foreach (var (image, squares) in ColumnProducts.SumSquares(centred).Index())
+        {
+            var layout = centred.AsColumnMajorArray().AsSpan(image * centred.RowCount, centred.RowCount);
+            TensorPrimitives.Divide<double>(layout, Math.Sqrt(Math.Max(Tiny, squares)), layout);
+        }
+
+        return centred;
     }
 
-    private static Tensor Centre(IEnumerable<float[]> rows)
+    /// <summary>Returns the differences of rows from their mean, as columns.</summary>
+    private static Matrix<double> Centre(IEnumerable<float[]> rows)
     {
         var joined = FeatureRows.Join(rows);
-        var matrix = RowProducts.Matrix(joined, 0, joined.Count);
-        return matrix - matrix.mean([0]);
+        return joined.Centre(joined.ComputeMean());
     }
 
     private static Estimate Add(Estimate one, Estimate other) =>

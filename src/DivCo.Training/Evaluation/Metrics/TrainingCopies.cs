@@ -1,8 +1,6 @@
 using System.Numerics.Tensors;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation.Metrics;
 
@@ -35,10 +33,9 @@ internal sealed class TrainingCopies
         float[] ReadThumbnail(RealImages images, int index)
         {
             abort.ThrowIfCancellationRequested();
-            using var scope = NewDisposeScope();
-            return ImageDescriber.CreateThumbnails(
-                RealImages.Upload(ComputeDevice.Cpu, training, [index], images.Copy)
-            )[0];
+            var image = new float[training.ImageLength];
+            images.Copy(index, image);
+            return ImageDescription.CreateThumbnail(image, training.ImageSize);
         }
     }
 
@@ -56,7 +53,7 @@ internal sealed class TrainingCopies
     }
 
     private static float[] Mirror(float[] thumbnail) =>
-        [.. thumbnail.Chunk(ImageDescriber.ThumbnailSide).SelectMany(Enumerable.Reverse)];
+        [.. thumbnail.Chunk(ImageDescription.ThumbnailSide).SelectMany(Enumerable.Reverse)];
 
     private List<int> Find(IEnumerable<float[]> thumbnails)
     {

@@ -29,7 +29,7 @@ public sealed class FrechetDistanceTests
         var real = Gaussian.Fit(RandomRows.Of(300, features, seed: 1000));
         var draws = Enumerable.Range(0, 100).Select(seed => RandomRows.Normal(samples, features, seed)).ToList();
         var distances = draws.Select(rows => FrechetDistance.Compute(real, Gaussian.Fit(rows)));
-        var errors = draws.Select(rows => FrechetDistance.ComputeError(real, Gaussian.Fit(rows), rows));
+        var errors = draws.Select(rows => FrechetDistance.Measure(real, rows).Error);
         Assert.InRange(errors.Average() / distances.StandardDeviation(), 0.75, 1.33);
     }
 
