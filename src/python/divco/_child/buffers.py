@@ -60,6 +60,13 @@ class BufferChanges:
     def end_shard(self) -> None:
         _copy(self._tensors, self._starts)
 
+    def discard_shard(self) -> None:
+        """Undoes what a shard has done to the buffers before it failed."""
+        for buffer in self._buffers:
+            for layer, key in buffer.places:
+                layer._buffers[key] = buffer.tensor
+        self.end_shard()
+
     @torch.no_grad()
     def apply(self, views: list[Tensor], places: list[list[int]], shards: int) -> None:
         """Changes the buffers. `views` has the sum over so many shards."""

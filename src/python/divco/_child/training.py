@@ -102,8 +102,14 @@ class Training:
                 self.slots[slot][: places.layout.length].add_(self.slots[slot + 1][: places.layout.length])
 
         self.buffers.begin_update()
-        for slot, pairs in enumerate(nodes):
-            add_up(pairs, slot)
+        try:
+            for slot, pairs in enumerate(nodes):
+                add_up(pairs, slot)
+        except BaseException:
+            # After a lack of memory, a new child takes this one's state.
+            self.step.prepare(None)
+            self.buffers.discard_shard()
+            raise
         self.step.prepare(None)
         return computed
 

@@ -1,6 +1,7 @@
 """The messages of the server. Each is a method, whose first arguments are the open files that the message carries.
 
-Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child.
+Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child. If another
+message has run out of memory, the server first saves the state.
 """
 
 import contextlib
@@ -93,6 +94,11 @@ class Worker:
             "rows": rows,
             "versions": _list_versions(module, data),
         }
+
+    def test_gpu(self) -> None:
+        """Raises an error unless the GPU computes. The server sends no other message to such a child."""
+        self.device = Device("cuda")
+        self.device.start(is_exact=False)
 
     def write_row_weights(self, file: int) -> None:
         """Writes the weight of each row of the Dataset, as float64."""

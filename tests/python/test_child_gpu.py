@@ -1,0 +1,74 @@
+"""Tests how a child treats the faults of its GPU. Each case needs a new process. StepGpuTests runs it; by hand:
+
+PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_child_gpu.py
+"""
+
+import os
+import subprocess
+import sys
+import textwrap
+import unittest
+
+PATIENCE_SECONDS = 300
+
+CHILD = """
+import torch
+from torch.nn import functional as F
+from divco._child.errors import StepError
+from divco._child.gpu import Device
+
+device = Device("cuda")
+try:
+    device.start(is_exact=True)
+{code}
+    device.check()
+except Exception as error:
+    found = error if isinstance(error, StepError) else device.explain(error)
+    print(f"{{found.kind}}: {{found}}" if found else "ordinary")
+"""
+
+# There is room for the convolution's result, but not for the workspace of its first engine.
+SILENT_SHORTAGE = """
+images = torch.zeros(8, 4, 256, 256, device="cuda")
+weight = torch.zeros(4, 4, 3, 3, device="cuda")
+room = torch.empty(9 << 20, dtype=torch.uint8, device="cuda")
+total = torch.cuda.get_device_properties(0).total_memory
+torch.cuda.set_per_process_memory_fraction((torch.cuda.memory_reserved() + 1) / total)
+del room
+F.conv2d(images, weight)
+"""
+
+
+def run(code="", **variables):
+    """Returns the kind and the message of the error that the server would get."""
+    script = CHILD.format(code=textwrap.indent(code, "    "))
+    command = [sys.executable, "-c", script]
+    end = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    return end.stdout or end.stderr
+
+
+class Faults(unittest.TestCase):
+    def test_a_shortage_counts_even_without_an_error(self):
+        self.assertRegex(run(SILENT_SHORTAGE, NULLGPU_WORKSPACES="1"), "^shortage: .*cuDNN")
+
+    def test_a_shortage_names_its_sizes(self):
+        self.assertRegex(run("torch.empty(1 << 30, device='cuda')", NULLGPU_MIB="1024"), r"^shortage: .*4\.00 GiB")
+
+    def test_a_full_gpu_is_a_shortage(self):
+        self.assertRegex(run(NULLGPU_FULL="0"), "^shortage: ")
+
+    def test_a_lost_gpu_is_a_fault_of_the_device(self):
+        self.assertRegex(run(NULLGPU_FAIL="launch:700"), "^device: .*illegal memory access")
+
+    def test_a_failed_assertion_is_the_fault_of_the_step(self):
+        self.assertRegex(run(NULLGPU_FAIL="launch:710"), "^refused: .*CUDA_LAUNCH_BLOCKING")
+
+    def test_missing_kernels_name_the_architecture(self):
+        self.assertRegex(run(NULLGPU_FAIL="launch:209"), "^refused: .*no kernels.*sm_90")
+
+    def test_an_error_of_the_step_stays_its_own(self):
+        self.assertEqual(run("torch.zeros(2, device='cuda') + torch.zeros(3, device='cuda')"), "ordinary\n")
+
+
+if __name__ == "__main__":
+    unittest.main()
