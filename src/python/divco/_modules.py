@@ -387,7 +387,7 @@ def _hash_export(file: pathlib.Path) -> str:
         for name in sorted(archive.namelist()):
             if not name.endswith("serialization_id") and "/sample_inputs/" not in name:
                 content = archive.read(name)
-                if name.endswith("/models/model.json") or name == "step.json":
+                if name.endswith("/models/model.json"):
                     content = json.dumps(
                         json.loads(content, object_hook=lambda fields: fields | {"metadata": None})
                     ).encode()

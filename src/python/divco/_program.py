@@ -103,6 +103,7 @@ def main() -> NoReturn:
     if not (program.parent / "python3").exists():
         folders.insert(0, str(program.parent))
     os.environ["PATH"] = os.pathsep.join(folders)
+    os.environ["DIVCO_PYTHON"] = os.environ.get("DIVCO_PYTHON") or sys.executable
     os.execv(program, ["divco", *sys.argv[1:]])
 
 

@@ -7,16 +7,20 @@ from __future__ import annotations
 
 import os
 import pathlib
-import tempfile
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ._program import AnyPath, Json, call, to_changes, to_json, to_options
+from ._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
 from ._sweep import OWN_FILES, Sweep, follow
 
 if TYPE_CHECKING:
     from torch.nn import Module
     from torch.utils.data import Dataset
+
+    from .data import Data
+
+_LONGEST_NAME = 56  # SweepId.MaxNameLength
 
 
 def uniform(min: float, max: float, step: float | None = None) -> Json:
@@ -40,10 +44,11 @@ def int_log_uniform(min: int, max: int) -> Json:
 
 
 def run(
-    source: AnyPath | Mapping[str, Any] | Dataset[Any],
+    source: AnyPath | Mapping[str, Any] | Dataset[Any] | Data | None = None,
     /,
     *,
-    step: Module | None = None,
+    step: Module | Callable[..., Module] | str | None = None,
+    arguments: Mapping[str, Any] | None = None,
     generator: Module | None = None,
     discriminator: Module | None = None,
     metrics: Mapping[str, Module] | None = None,
@@ -58,20 +63,25 @@ def run(
     server: str | None = None,
     wait: bool = True,
     progress: bool = True,
+    trust_code: bool = False,
     **settings: Any,
 ) -> Sweep:
     """Trains a sweep, and returns it when it has ended. Your modules stay as they are.
 
     If you interrupt the call, the trials save checkpoints; on a cluster, they train on.
     The same call then continues the sweep.
-    It's the same call if the settings are the same, and the content of the modules, images, labels and other files.
+    It's the same call if the settings are the same, your code, and the content of the modules, data and other files.
     Otherwise, a new sweep trains.
 
     Args:
         source: A folder of images or a pack, which gets the task and the settings of `divco init`.
             Or a sweep file, or a dictionary with its content.
-            With `step`, also a Dataset whose rows are dictionaries or tuples of tensors; see docs/packs.md.
+            With `step`, also a Dataset or a `divco.Data`, or nothing if the step has the method `load_data`.
         step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
+            Give an instance, or its class or a function that returns it, or name one of these as "train.py:Step".
+            The workers get an instance with its weights, and construct the others with the trial's seed.
+        arguments: For the step's class or function: numbers, texts, booleans, and lists of these.
+            Search them as "arguments.NAME" in `parameters`.
         generator, discriminator: Your own networks in DivCo's step. By default, the built-in ones.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
@@ -92,30 +102,36 @@ def run(
         server: The address of a cluster, which gets the images and the networks. For TLS, set DIVCO_CA and DIVCO_TOKEN.
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
+        trust_code: True to run the step of a sweep file that somebody else has packed, such as a downloaded spec.yaml.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
             1e-4}`. None removes a field.
 
     Raises:
-        InputError: The settings, the images or the networks can't be trained.
+        InputError: The settings, the data, the step or the networks can't be trained.
             This ValueError lists all errors, also in its attribute `errors`.
         ValueError: A module can't be exported.
         FileNotFoundError: `source` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
         RuntimeError: The sweep has failed, or can't continue.
     """
+    if os.environ.get("DIVCO_LOADS_STEP"):
+        raise RuntimeError(
+            "divco.run was called while divco imported the step's file; put the call below if __name__ == '__main__':"
+        )
+    if source is None and step is None:
+        raise TypeError("divco.run needs a source, such as a folder of images, or step= with a method load_data")
     if server is None and not wait:
         raise ValueError("wait=False needs server=; to train in the background, start one with 'divco serve'")
     if server is not None and devices is not None:
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
 
-    directions = _list_directions(metrics or {}, step)
-    changes = [
-        *settings.items(),
-        *_drop_none({"name": name, "parameters": parameters, "limits.max_trials": trials}).items(),
-        *_describe_goal(goal, directions),
-    ]
-    sweep = [_describe_source(source, results), *to_changes(changes), *to_options(devices=devices, server=server)]
+    has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
+    described = _describe_python_data(step) if has_python_data else source
+    directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
+    given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
+    changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
+    sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     modules = _drop_none(
         {
             "model.generator": generator,
@@ -129,7 +145,8 @@ def run(
         )
     planned = [*sweep, *to_options(for_run=results if server is None else None)]
     if step is not None:
-        sweep += to_changes(_export_step(step, planned, results / OWN_FILES, directions))
+        data = source if has_python_data else None
+        sweep += to_changes([("step", _pack_step(step, data, planned, has_python_data))])
     elif modules:
         from ._modules import Exporter
 
@@ -138,6 +155,7 @@ def run(
         files = exporter.save(results / OWN_FILES, features)
         sweep += to_changes((sizes | files).items())
 
+    sweep += to_options(trust_code=trust_code)
     if server is None:
         id = follow(None, progress, "run", *sweep, "--id-from-content", *to_options(results=results))
         return Sweep._of_started(results / id, None, devices, progress)
@@ -145,52 +163,50 @@ def run(
     return submitted.wait() if wait else submitted
 
 
-def _describe_source(source: Any, results: pathlib.Path) -> str:
+def _describe_python_data(step: Any) -> Json:
+    """Returns the start of a sweep whose rows come from Python. It's named after the step."""
+    title = step.rpartition(":")[2] if isinstance(step, str) else getattr(step, "__name__", type(step).__name__)
+    name = "-".join(re.findall("[a-z0-9]+", title.lower()))[:_LONGEST_NAME].rstrip("-")
+    return {"name": name or "step", "dataset": {"name": "python"}}
+
+
+def _describe_source(source: Any) -> str:
     if isinstance(source, Mapping):
         return to_json(source, "source")
-    if not isinstance(source, (str, os.PathLike)):
-        from ._tensor_packs import keep_dataset
-
-        return str(keep_dataset(source, results / OWN_FILES))
     path = os.path.abspath(os.path.expanduser(source))
     os.stat(path)
     return path
 
 
-def _export_step(
-    step: Module, sweep: list[str], store: pathlib.Path, directions: Mapping[str, str | None]
-) -> list[tuple[str, object]]:
-    """Saves a step for the sweep's first batch. Returns the fields with its file, and with its default goal."""
-    from safetensors.torch import load
+def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) -> str:
+    """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
+    if isinstance(step, str) and data is None:
+        return step
 
-    from ._modules import _keep
-    from ._step import Step
-    from .steps import save_step
+    from torch.nn import Module
 
-    methods = Step(step).methods
-    store.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=store) as folder:
-        examples = pathlib.Path(folder, "batch.safetensors")
-        shapes = call("shapes", *sweep, *to_options(missing=["step"], examples=examples))
-        floats = load(examples.read_bytes())
-        batch = {one["name"]: floats[one["name"]] for one in shapes["tensors"]}
-        batch |= {one["name"]: floats[one["name"]].long() for one in shapes["tensors"] if one["is_integer"]}
-        file = pathlib.Path(folder, f"{type(step).__name__}.step")
-        save_step(step, batch, file)
-        fields: list[tuple[str, object]] = [("step", str(_keep(file, store)))]
+    from ._child.errors import StepError
+    from ._packing import Request, pack
 
-    goals = list(directions)
-    if not any(method.kind == "sample" for method in methods):
-        goals.append(f"loss_{methods[0].name}")
-    return fields if shapes["has_goal"] else fields + _describe_goal(goals[:1], directions)
+    if isinstance(step, str):
+        file, _, attribute = step.rpartition(":")
+        if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
+            raise FileNotFoundError(
+                f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step"
+            )
+        step = f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
 
-
-def _list_directions(metrics: Mapping[str, Module], step: Module | None) -> dict[str, str | None]:
-    """Returns "maximize" or "minimize" for each of the user's metrics. None if a metric doesn't say."""
-    own = getattr(step, "goal", None) or {}
-    if not isinstance(own, Mapping):
-        raise ValueError(f'{type(step).__name__}.goal is {own!r}; expected a dictionary such as {{"psnr": "maximize"}}')
-    return {name: getattr(metric, "goal", None) for name, metric in metrics.items()} | dict(own)
+    # Only the program knows the first trial's arguments, and whether a sweep file names other data.
+    trial = {"loads_data": has_python_data}
+    if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
+        trial = call("shapes", *sweep, *to_options(missing=["step"]))["step"]
+    try:
+        packed = pack(Request(step, data=data, **trial))
+    except StepError as error:
+        raise InputError(str(error), [Message("error", str(error), "trial.step")]) from error.__cause__
+    if packed.remark:
+        write_remark(packed.remark)
+    return packed.value
 
 
 def _describe_goal(goal: str | Sequence[str] | None, directions: Mapping[str, str | None]) -> list[tuple[str, object]]:

@@ -138,22 +138,26 @@ class Sweep:
         self._call("stop", self.id)
         return self.wait()
 
-    def resume(self, *, inexact: bool = False, fresh: bool = False, wait: bool = True) -> Sweep:
+    def resume(
+        self, *, inexact: bool = False, fresh: bool = False, wait: bool = True, trust_code: bool = False
+    ) -> Sweep:
         """Continues the sweep from its checkpoints, and waits until it has ended.
 
         On a cluster, `wait=False` returns at once.
 
         Checkpoints from other hardware need a decision: `inexact` continues from them anyway, and `fresh` sets them
-        aside and starts at step 0.
+        aside and starts at step 0. `trust_code` runs a step on this machine although somebody else has packed it.
         """
         decision = to_options(inexact=inexact, fresh=fresh)
         if self._server is None:
-            return self._train(*decision)
+            return self._train(*decision, *to_options(trust_code=trust_code))
         if decision or self.state in ("stopped", "failed"):
             self._call("resume", self.id, *decision)
         return self.wait() if wait else self
 
-    def extend(self, trials: int = 0, *, hours: float | None = None, wait: bool = True) -> Sweep:
+    def extend(
+        self, trials: int = 0, *, hours: float | None = None, wait: bool = True, trust_code: bool = False
+    ) -> Sweep:
         """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`."""
         if self._server is not None:
             self._call("extend", self.id, *to_options(trials=trials or None, hours=hours))
@@ -161,7 +165,7 @@ class Sweep:
         limits = {"max_trials": self._get()["spec"]["limits"]["max_trials"] + trials}
         if hours is not None:
             limits["max_hours"] = hours
-        return self._train("--extend", *to_changes([("limits", limits)]))
+        return self._train("--extend", *to_changes([("limits", limits)]), *to_options(trust_code=trust_code))
 
     def download(self, results: AnyPath = "results") -> Sweep:
         """Copies a sweep from its cluster into a folder of results, and returns the copy."""

@@ -1,18 +1,13 @@
-"""Writes packs of named tensors, for `write_pack` and `run`. Needs only NumPy."""
+"""Writes packs of named tensors, for `write_pack`. Needs only NumPy."""
 
 import contextlib
-import hashlib
 import heapq
 import itertools
 import math
 import numbers
 import os
-import pathlib
-import pickle
-import random
 import re
 import sys
-import tempfile
 import warnings
 from collections.abc import Iterable, Mapping, Sized
 
@@ -26,10 +21,6 @@ _MAX_TENSORS = 64
 _MAX_RANK = 8
 _MAX_VALUES = 1 << 27
 _FILES = ("train.pack", "test.pack")
-
-# `run` holds out one row in 20, but no more than a checkpoint can measure quickly.
-_HELD_OUT_SHARE = 0.05
-_MOST_HELD_OUT = 256
 
 
 class Rows:
@@ -79,55 +70,6 @@ def write_tensors(path, sources, *, names=None, crop=None, mirror=None, ranges=N
                 split = splits[1] if is_held_out(number) else splits[0]
                 split.append(place, position, _to_arrays(place, row, keys[position]))
         return [split.finish() for split in splits]
-
-
-def keep_dataset(dataset, store):
-    """Writes the packs of a data set into a folder of `store` that is named by their content, and returns it."""
-    store.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=store) as folder, _fixed_random_numbers():
-        rows = Rows(dataset)
-        is_large = (rows.count or 0) * _HELD_OUT_SHARE > _MOST_HELD_OUT
-        hashes = write_tensors(pathlib.Path(folder), [rows], held_out=_MOST_HELD_OUT if is_large else _HELD_OUT_SHARE)
-
-        # The last part of the path names the sweep. Earlier files may be damaged, so always replace them.
-        kept = store / hashlib.sha256(" ".join(hashes).encode()).hexdigest()[:32] / "data"
-        kept.mkdir(parents=True, exist_ok=True)
-        for name in _FILES:
-            os.replace(pathlib.Path(folder, name), kept / name)
-    return kept
-
-
-@contextlib.contextmanager
-def _fixed_random_numbers():
-    """Seeds the global generators for a while, so that random transforms give the same pack. Warns if any is used."""
-    generators = [
-        (random.getstate, random.setstate, random.seed),
-        (np.random.get_state, np.random.set_state, np.random.seed),
-    ]
-    if torch := sys.modules.get("torch"):
-        generators.append(
-            (
-                lambda: torch.get_rng_state().numpy(),
-                lambda state: torch.set_rng_state(torch.from_numpy(state)),
-                torch.default_generator.manual_seed,
-            )
-        )
-
-    def read_states():
-        return [pickle.dumps(get_state()) for get_state, _, _ in generators]
-
-    with contextlib.ExitStack() as stack:
-        for get_state, set_state, seed in generators:
-            stack.callback(set_state, get_state())
-            seed(0)
-        before = read_states()
-        yield
-        if read_states() != before:
-            warnings.warn(
-                "the data set draws random numbers, but divco reads each row only once; for new crops and mirroring "
-                "in each step, use divco.write_pack with crop= and mirror=, and move other transforms into the step",
-                stacklevel=2,
-            )
 
 
 class _Split:

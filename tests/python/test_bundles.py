@@ -1,0 +1,244 @@
+"""Tests the packing of steps, their identity, and what a new process gets from a bundle. Needs no program. By hand:
+
+PYTHONPATH=src/python python tests/python/test_bundles.py Files
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+
+import divco
+
+PROJECT = {
+    "train.py": """
+        import time
+        import divco, torch
+        from nets import build
+
+        class Rows(torch.utils.data.Dataset):
+            root = "rows"
+            def __len__(self):
+                return 1000
+            def __getitem__(self, row):
+                return {"x": torch.randn(2)}
+
+        class Step(torch.nn.Module):
+            def __init__(self, width=2, rate=0.5, betas=(0.5, 0.9)):
+                super().__init__()
+                self.G = build("wide", width)
+                self.given = (width, rate, betas)
+                self.began = time.time()
+                self.register_buffer("base", torch.tensor(float(open("base.txt").read())))
+            def load_data(self):
+                return Rows()
+            @divco.update("G")
+            def fit(self, batch):
+                from extras.late import scale
+                return self.G(batch["x"]) * scale()
+
+        if __name__ == "__main__":
+            import plots
+        """,
+    "nets/__init__.py": """
+        import importlib, os
+        FOUND = {name[:-3] for name in os.listdir(os.path.dirname(__file__)) if name.endswith(".py")}
+        def build(name, width):
+            assert name in FOUND
+            return importlib.import_module(f"nets.{name}").create(width)
+        """,
+    "nets/wide.py": "import torch\ndef create(width):\n    return torch.nn.Linear(2, width)\n",
+    "nets/deep.py": "DEPTH = 9\n",
+    "extras/late.py": "def scale():\n    return 3\n",
+    "plots.py": "COLOUR = 1\n",
+    "base.txt": "1",
+    "rows/500.txt": "a",
+}
+
+CELL = """
+import random, sys, divco, torch
+from torch import nn
+from extras import late
+SCALE = 0.5
+KINDS = {"a", "b", "c", "d"}
+
+class Rows(torch.utils.data.Dataset):
+    def __init__(self):
+        self.values = torch.randn(480, 2)
+        self.cache = {}
+    def __len__(self):
+        return 480
+    def __getitem__(self, row):
+        return self.cache.setdefault(row, self.values[row]) * random.uniform(0.9, 1)
+
+class Step(nn.Module):
+    goal = {"val/PSNR": "maximize"}
+    def __init__(self):
+        super().__init__()
+        self.G = nn.utils.parametrizations.spectral_norm(nn.Linear(2, 2))
+        self.frozen = nn.Linear(2, 2).requires_grad_(False)
+        self.frozen.register_forward_hook(lambda layer, inputs, output: output * len(KINDS))
+    @divco.update("G")
+    @torch.enable_grad()
+    def fit(self, batch):
+        return self.G(self.frozen(batch)) * SCALE * late.scale()
+
+torch.manual_seed(0)
+step, rows = Step(), Rows()
+"""
+
+KERNEL = """
+import json, linecache, os, sys, torch
+from divco import _packing
+
+found = {}
+for name, (old, new) in json.loads(sys.argv[2]).items():
+    text = sys.argv[1].replace(old, new)
+    file = f"<cell {os.getpid()} {name}>"
+    linecache.cache[file] = (len(text), None, text.splitlines(True), file)
+    exec(compile(text, file, "exec"))
+    state = torch.get_rng_state()
+    packed = _packing.pack(_packing.Request(step, data=rows))
+    assert torch.equal(state, torch.get_rng_state()) and not rows.cache
+    assert _packing.pack(_packing.Request(step, data=rows)).value == packed.value
+    found[name] = [packed.value, packed.remark]
+found["loss"] = step.eval().fit(torch.ones(2)).tolist()
+print(json.dumps(found))
+"""
+
+
+class InProject(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(tempfile.mkdtemp()).resolve()
+        self.addCleanup(shutil.rmtree, self.root)
+        self.project = self.root / "project"
+        for name, text in PROJECT.items():
+            (self.project / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.project / name).write_text(textwrap.dedent(text))
+
+    def python(self, *arguments, folder=None, input=None, **variables):
+        variables |= {
+            "XDG_DATA_HOME": str(self.root / "data"),
+            "DIVCO_CACHE": str(self.root / "cache"),
+            "PYTHONPATH": str(pathlib.Path(divco.__file__).resolve().parent.parent),
+        }
+        command = [sys.executable, *arguments]
+        ended = subprocess.run(
+            command, cwd=folder or self.project, env=os.environ | variables, input=input, capture_output=True, text=True
+        )
+        self.assertEqual(0, ended.returncode, ended.stderr)
+        return json.loads(ended.stdout)
+
+    def pack(self, **arguments):
+        request = {"step": f"{self.project}/train.py:Step", "arguments": arguments, "loads_data": True}
+        return self.python("-m", "divco._packing", input=json.dumps(request))
+
+    def edit(self, name, old, new):
+        file = self.project / name
+        self.assertIn(old, file.read_text())
+        file.write_text(file.read_text().replace(old, new))
+
+    def open(self, value, code):
+        """Runs code in a new process, in another folder, with the variable `bundle`. Returns its variable `result`."""
+        file = self.root / f"data/divco/steps/{value.rpartition(':')[2]}.zip"
+        start = (
+            "import importlib, inspect, json, sys, torch\n"
+            "from divco._child import bundle, errors\n"
+            "bundle = bundle.load(open(sys.argv[1], 'rb'))\n"
+            "def refusal(call):\n"
+            "    try: call()\n"
+            "    except errors.StepError as error: return str(error)\n"
+        )
+        return self.python("-c", f"{start}{textwrap.dedent(code)}\nprint(json.dumps(result))", file, folder=self.root)
+
+
+class Files(InProject):
+    def test_a_child_runs_the_packed_text_and_no_other_own_file(self):
+        packed = self.pack()
+        self.edit("extras/late.py", "3", "4")
+        (self.project / "train.py").unlink()
+        os.utime(self.project / "plots.py", (0, 0))
+        result = self.open(
+            packed["value"],
+            """
+            step = bundle.create({"width": 3.0, "rate": 1, "betas": [0, 0.9]})
+            from extras import late
+            import nets.deep
+            result = [repr(step.given), late.scale(), inspect.getsource(late.scale), late.__file__, bundle.data]
+            result += [refusal(lambda: importlib.import_module("plots")), refusal(lambda: bundle.create({"depth": 1}))]
+            """,
+        )
+        self.assertEqual(
+            ["(3, 1.0, (0.0, 0.9))", 3, PROJECT["extras/late.py"], f"{self.project}/extras/late.py", None], result[:5]
+        )
+        self.assertRegex(result[5], "plots.py.*import statement")
+        self.assertRegex(result[6], "arguments.depth.*width, rate, betas")
+
+    def test_a_machine_without_the_folder_gets_a_copy(self):
+        self.edit("train.py", 'open("base.txt").read()', "1")
+        packed = self.pack()
+        shutil.rmtree(self.project)
+        code = 'result = list(bundle.create({"width": 5}).fit({"x": torch.ones(2)}).shape)'
+        self.assertEqual([5], self.open(packed["value"], code))
+
+    def test_code_weights_and_data_count_but_comments_and_unused_files_do_not(self):
+        values = [self.pack()["value"]]
+        self.edit("train.py", "import time", "# why\n\nimport time")
+        self.edit("plots.py", "1", "2")
+        (self.project / "rows/500.txt").write_text("a")
+        self.assertEqual({"value": values[0], "remark": None}, self.pack())
+
+        for file, old, new, part in [
+            ("extras/late.py", "3", "4", "extras/late.py"),
+            ("base.txt", "1", "2", "step.base"),
+            ("rows/500.txt", "a", "b", "the files of the data"),
+        ]:
+            self.edit(file, old, new)
+            packed = self.pack()
+            self.assertNotIn(packed["value"], values)
+            self.assertTrue(packed["remark"].endswith(f" in {part}"), packed["remark"])
+            values.append(packed["value"])
+
+    def test_an_error_starts_at_the_users_line(self):
+        self.edit("nets/wide.py", "Linear", "Lineal")
+        self.assertRegex(self.pack()["error"], r'(?s)\ATraceback[^\n]*\n  File "[^"]*train.py".*wide.py.*Lineal')
+
+
+class Notebooks(InProject):
+    def test_two_kernels_agree_and_every_edit_counts(self):
+        same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}
+        edits = {
+            "a global": ["SCALE = 0.5", "SCALE = 0.6"],
+            "a hook": ["output * len", "output + len"],
+            "an augmentation": ["0.9, 1", "0.8, 1"],
+            "a frozen weight": ["Step(), Rows()", "Step(), Rows(); step.frozen.bias.data[1] += 1"],
+            "one row": ["Step(), Rows()", "Step(), Rows(); rows.values[7] = 0"],
+            "the mode": ["Step(), Rows()", "Step(), Rows(); step.frozen.eval()"],
+        }
+        first = self.python("-c", KERNEL, CELL, json.dumps({"none": ["", ""]}), PYTHONHASHSEED="1")
+        second = self.python("-c", KERNEL, CELL, json.dumps(edits | same), PYTHONHASHSEED="2")
+        self.assertEqual([first["none"][0]] * 2, [second[name][0] for name in same])
+        self.assertEqual(len(edits) + 1, len({second[name][0] for name in [*edits, "none"]}))
+        self.assertIn("the code of Step.fit", second["a global"][1])
+
+        self.edit("extras/late.py", "3", "4")
+        result = self.open(
+            first["none"][0],
+            """
+            step = bundle.create({}).eval()
+            result = [step.fit(torch.ones(2)).tolist(), len(bundle.data), inspect.getsource(step.fit)]
+            result.append(refusal(lambda: bundle.create({"width": 1})))
+            """,
+        )
+        self.assertEqual([first["loss"], 480], result[:2])
+        self.assertIn("* SCALE *", result[2])
+        self.assertRegex(result[3], "arguments.width.*instance")
+
+
+if __name__ == "__main__":
+    unittest.main()
