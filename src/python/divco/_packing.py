@@ -43,6 +43,7 @@ from .steps import Update
 _MAX_BYTES = 4 << 30  # NetworkFields.MaxFileBytes
 _COMPARED_ROWS = 32
 _REPEATED_ROWS = 8
+_STARTED = time.time()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,11 +100,12 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             parts = _describe(identity, request, target, step, data)
 
         own = OwnModules()
-        for file in imported_files or ():
-            own.add_file(file)
         loaded = _list_own_modules() if imported_files is not None else []
         used = [*identity.modules, *loaded, *filter(None, [module])]
         own.add(used, identity.texts | identity.words, identity.imports_by_name)
+        for file in imported_files or ():  # some code imports files by their paths
+            own.add_file(file)
+        own.add([])
 
     parts |= {os.path.relpath(file, folder): digest for file, digest in own.digests.items()}
     versions = {library: read_version(library) for library in {"torch", *own.libraries}}
@@ -181,8 +183,10 @@ def _list_own_modules() -> list[str]:
 
 
 def _is_source(file: str) -> bool:
-    """PyTorch writes a module into a temporary folder when it's imported."""
-    return sources.is_own(file) and not os.path.basename(file).startswith("_remote_module_")
+    """Leaves out modules that libraries have just written into a temporary folder."""
+    if not sources.is_own(file) or not os.path.isfile(file) or os.path.basename(file).startswith("_remote_module_"):
+        return False
+    return os.path.getmtime(file) < _STARTED or not file.startswith(tempfile.gettempdir())
 
 
 def _find_data(request: Request, step: nn.Module, name: str) -> Any:
