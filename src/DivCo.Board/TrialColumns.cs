@@ -78,7 +78,7 @@ internal sealed class TrialColumns
             .. _metrics.Select(name =>
                 (object?)CompressedJson.Round(trial.Metrics.TryGetValue(name, out var value) ? value : null)
             ),
-            Reasons.WithoutDevice(DisplayText.Why(trial)) is { Length: > 0 } why ? why : null,
+            DisplayText.Note(trial) is { Length: > 0 } why ? why : null,
             trial.HasRank ? trial.Rank : null,
         ];
 

@@ -35,6 +35,7 @@ public static class TrialsCsv
             new("weights_sha256", trial => trial.Checkpoint?.WeightsSha256),
             new("reason", trial => trial.Reason),
             new("rank", trial => trial.HasRank ? trial.Rank : null),
+            new("inexact", trial => trial.Inexact ? "true" : "false"),
         ];
         yield return string.Join(',', columns.Select(column => Cell(column.Name))) + "\n";
         foreach (var trial in trials)

@@ -49,6 +49,7 @@ internal static class CommandTree
                 Arguments.Fresh,
                 Arguments.Inexact,
                 RunCommand.Extend,
+                Arguments.TrustCode,
                 Arguments.Port,
                 Arguments.AllowedHosts,
                 Arguments.ServerPath,
@@ -76,7 +77,7 @@ internal static class CommandTree
             new Subcommand(
                 "submit",
                 SweepSource.NamesImages,
-                "Submit a sweep to a cluster, with its images and networks."
+                "Submit a sweep to a cluster, with its images, networks and source files."
             )
             {
                 Arguments.Source,
@@ -85,6 +86,7 @@ internal static class CommandTree
                 Arguments.Id,
                 Arguments.IdFromContent,
                 Arguments.Fresh,
+                Arguments.TrustCode,
             }.WithAction(invoke, SweepCommands.SubmitAsync),
             new Subcommand(
                 "watch",
@@ -164,6 +166,7 @@ internal static class CommandTree
                 ExtendCommand.Hours,
                 ExtendCommand.TrialHours,
                 ExtendCommand.Priority,
+                Arguments.TrustCode,
             }.WithAction(invoke, ExtendCommand.RunAsync),
             new Subcommand(
                 "add",
@@ -186,7 +189,11 @@ internal static class CommandTree
                 Arguments.SweepOrTrial,
                 Arguments.Results,
             }.WithAction(invoke, WhyCommand.RunAsync),
-            new Subcommand("logs", Computes.Never, "Show what the servers logged about a trial.")
+            new Subcommand(
+                "logs",
+                Computes.Never,
+                "Show what the servers logged about a trial, and what its step printed."
+            )
             {
                 Arguments.Trial,
                 Arguments.Follow,
@@ -215,6 +222,7 @@ internal static class CommandTree
                 GenerateCommand.Truncation,
                 GenerateCommand.Seed,
                 GenerateCommand.Part,
+                Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
@@ -244,6 +252,7 @@ internal static class CommandTree
                 EvaluateCommand.Seed,
                 EvaluateCommand.Against,
                 EvaluateCommand.Real,
+                Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.Results,
@@ -269,6 +278,7 @@ internal static class CommandTree
                 VerifyArguments.Kill,
                 VerifyArguments.Processes,
                 VerifyArguments.Results,
+                Arguments.TrustCode,
                 Arguments.ServerPath,
             }.WithAction(invoke, VerifyCommand.RunAsync),
             new Subcommand(
@@ -313,12 +323,13 @@ internal static class CommandTree
             new Subcommand(
                 "validate",
                 Computes.Always,
-                "Check a sweep file, its images and its networks, and report all errors at once."
+                "Check a sweep file, its images, and its networks or its step, and report all errors at once."
             )
             {
                 Arguments.Source,
                 Arguments.Set,
                 ValidateCommand.Preview,
+                Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Workers,
                 Arguments.Results,
@@ -332,6 +343,7 @@ internal static class CommandTree
                 Arguments.Source,
                 Arguments.Set,
                 PlanCommand.Devices,
+                Arguments.TrustCode,
                 Arguments.Workers,
             }.WithAction(invoke, PlanCommand.RunAsync),
             new Subcommand(

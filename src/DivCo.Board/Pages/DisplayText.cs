@@ -117,6 +117,13 @@ internal static class DisplayText
 
     public static string State(State state) => state.ToString().ToLowerInvariant();
 
+    /// <summary>Returns the text beside a trial's state in tables: whether the trial is inexact, and <see cref="Why"/>.</summary>
+    public static string Note(Trial trial) =>
+        string.Join(
+            "; ",
+            new[] { trial.Inexact ? "inexact" : "", Reasons.WithoutDevice(Why(trial)) }.Where(part => part.Length > 0)
+        );
+
     /// <summary>Returns why a trial waits, was paused or stopped, failed or collapsed. Empty if none of this happened.</summary>
     public static string Why(Trial trial)
     {

@@ -3,6 +3,7 @@ using System.Globalization;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -102,19 +103,34 @@ internal static class AddCommand
     {
         var files = request
             .Parameters.Where(one => one.Key == DatasetFields.Path || NetworkFields.Contains($"trial.{one.Key}"))
-            .Where(one => Path.Exists(one.Value.StringValue))
+            .Where(one => one.Key == StepFields.Path || Path.Exists(one.Value.StringValue))
             .ToList();
         if (files.Count == 0)
         {
             return;
         }
 
-        files.ForEach(file => file.Value.StringValue = Path.GetFullPath(file.Value.StringValue));
+        foreach (var (_, path) in files.Where(file => file.Key != StepFields.Path))
+        {
+            path.StringValue = Path.GetFullPath(path.StringValue);
+        }
+
         var sweep = await connection.GetSweep(request.Id);
         var from = request.HasFrom ? await connection.GetTrial($"{request.Id}/{request.From}") : null;
         var spec = from is null
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
+        if (
+            request.Parameters.GetValueOrDefault(StepFields.Path) is { } step
+            && !NetworkFields.IsUpload(step.StringValue)
+        )
+        {
+            var answer = await StepPacker.PackAsync(step.StringValue, Environment.CurrentDirectory, spec, cancel);
+            var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"step: {answer.Error}");
+            spec = NetworkFields.ReplaceValues(spec, value => value == step.StringValue ? packed : value);
+            step.StringValue = packed;
+        }
+
         var sent =
             SweepSpecRules.Check(spec).Count > 0
                 ? spec

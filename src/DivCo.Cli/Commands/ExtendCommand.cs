@@ -64,7 +64,8 @@ internal static class ExtendCommand
         request.Limits = ReadLimits(arguments);
         if (arguments.GetValue(File) is { } path)
         {
-            request.Spec = SpecInput.Read(SweepFile.Read(path), terminal);
+            var file = await StepPacker.ReadAsync(path, arguments.GetValue(Arguments.TrustCode), terminal, cancel);
+            request.Spec = SpecInput.Read(file, terminal);
         }
         else if (request is { MoreTrials: 0, Limits: null, HasPriority: false })
         {

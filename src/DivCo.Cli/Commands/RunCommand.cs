@@ -40,7 +40,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var written = source.Resolve();
+        var written = source.Resolve().RequireTrust();
         if (written.Errors.Count == 0)
         {
             await checkMachine(SweepDefaults.Apply(written.Spec));
@@ -109,7 +109,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             (each, i) =>
                 CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
-                    IsForSteps = StepFields.HasStep(spec),
+                    Steps = StepFields.ListHashes(spec),
                 }
         );
         if (
@@ -145,6 +145,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
+        var hasStep = StepFields.HasStep(spec);
+        var output = hasStep ? new StepOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
+        output?.SkipEarlierLines();
         using (var connection = servers.Connect(cancel))
         {
             foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.SetAside.Length > 0))
@@ -178,6 +181,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
             var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
+            revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
             if (decisions.Unanswered is { } trial && !cancel.IsCancellationRequested)
@@ -200,8 +204,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
             else
             {
+                var permission = hasStep ? " --allow-code" : "";
                 terminal.WriteInfo(
-                    $"to view the sweep in a browser again, or to add trials there: {CpuInstructions.ShellPrefix}{Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}"
+                    $"to view the sweep in a browser again, or to add trials there: {CpuInstructions.ShellPrefix}{Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}{permission}"
                 );
             }
 

@@ -19,7 +19,9 @@ internal static class VerifyCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         // 1. Check the sweep and the options before starting a process.
-        var spec = SpecInput.Read(SweepFile.Read(arguments.GetValue(Arguments.File)!).RequireFolders(), terminal);
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
+        var file = await StepPacker.ReadAsync(arguments.GetValue(Arguments.File)!, trustsCode, terminal, cancel);
+        var spec = SpecInput.Read(file.RequireFolders().RequireTrust(), terminal);
         if (spec.Trial is { HasStartFrom: true } trial)
         {
             terminal.WriteRemark($"the runs start at step 0, not from {trial.StartFrom}");

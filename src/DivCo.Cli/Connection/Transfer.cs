@@ -26,17 +26,30 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Number of bytes that were sent or received so far.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>Sends the networks of a spec, and its steps if the <see cref="StepStore"/> has them.</summary>
     /// <returns>A copy of the spec with the <see cref="UploadName"/> of each network instead of its path.</returns>
     /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
     public async Task<SweepSpec> UploadNetworksAsync(SweepSpec spec)
     {
         Dictionary<string, string> sent = [];
         var files = NetworkFields.ValuesIn(spec).Where(one => !NetworkFields.IsUpload(one.Value)).ToList();
-        foreach (var (field, path) in files.DistinctBy(one => one.Value))
+        var steps =
+            from step in StepFields.ListSteps(spec)
+            let path = StepStore.Find(step.Value)
+            where path is not null
+            select (step.Field, step.Value, Path: path);
+        var networks = files.Select(one => (one.Field, one.Value, Path: one.Value));
+        foreach (var (field, value, path) in networks.Concat(steps).DistinctBy(one => one.Value))
         {
             try
             {
                 await using var file = File.OpenRead(path);
+                if (NetworkFields.IsUpload(value))
+                {
+                    await UploadAsync(file, $"{UploadName.Split(value).Name}.pt2", NetworkFields.HashOf(value));
+                    continue;
+                }
+
                 var name = Path.ChangeExtension(Path.GetFileName(path), ".pt2");
                 var sha256 = await UploadAsync(file, name, onlyEvaluates: NetworkFields.OnlyEvaluates(spec, path));
                 sent[path] = UploadName.Join(
@@ -63,7 +76,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
 
     /// <summary>Sends a file, unless the cluster has it.</summary>
     /// <param name="name">A name with the ending for the file's kind.</param>
-    /// <param name="sha256">The hash of a pack. Null for other files, whose hash is that of their bytes.</param>
+    /// <param name="sha256">The hash of a pack or a step. Null to hash the bytes.</param>
     /// <param name="onlyEvaluates">True for a network that is never trained.</param>
     /// <returns>The hash.</returns>
     public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null, bool onlyEvaluates = false)
@@ -124,7 +137,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     }
 
     /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>
-    /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep, with its uploads.</param>
+    /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep, with its uploads. A checkpoint brings its step along.</param>
     public async Task<Download> DownloadAsync(string id, string folder, string to)
     {
         var source = Path.Combine(id, folder);

@@ -69,13 +69,18 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
-            .. options.IsForSteps ? ["--steps-only"] : (string[])[],
+            .. options.Steps.Count > 0
+                ? ["--steps-only", "--allowed-steps", string.Join(',', options.Steps)]
+                : (string[])[],
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };
 
         // Always keep the records of a run in its results folder, even if the user has set another folder for the records of other servers.
         start.Environment.Remove("DIVCO_SERVER_DATA");
+
+        // The results may have a stranger's sweep, whose code must not run.
+        start.Environment.Remove("DIVCO_SERVER_ALLOW_CODE");
         if (options.KillPoint is { } point)
         {
             start.Environment["DIVCO_FAULT_KILL"] = point;

@@ -96,6 +96,11 @@ internal static class Arguments
     {
         Description = "If a trial can't continue from its checkpoints here, set them aside and train it from step 0",
     };
+    public static readonly Option<bool> TrustCode = new("--trust-code")
+    {
+        Description =
+            "Run the Python code of a step that you haven't packed on this machine, such as a downloaded sweep's; divco remembers that you trust it",
+    };
     public static readonly Option<bool> Inexact = new("--inexact")
     {
         Description =

@@ -279,7 +279,7 @@ internal static class SweepTables
 
     private static Cell StateOf(Trial trial) =>
         new(
-            trial.DescribeState(),
+            trial.Inexact ? $"{trial.DescribeState()}, inexact" : trial.DescribeState(),
             trial.State switch
             {
                 State.Running => Color.Blue,

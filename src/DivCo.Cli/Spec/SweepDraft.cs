@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using DivCo.Protocol;
 using DivCo.Training.Rules;
 
@@ -35,6 +36,9 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
 
     private YamlTree Suggested { get; init; } = FieldChanges.None;
 
+    /// <summary>The name and the hash of each step that was packed, by the text that names its file.</summary>
+    private ImmutableDictionary<string, string> PackedSteps { get; init; } = [];
+
     public static SweepDraft Parse(string path, string text)
     {
         List<Finding> errors = [];
@@ -47,6 +51,13 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         var trial = Parse(Path, sweepFile).Given.At(TrialKeys(""))!;
         return this with { Suggested = trial.NestIn(TrialKeys("")).MoveTo(Place.Suggestion) };
     }
+
+    /// <summary>Returns a copy that names a step by its bundle. The field keeps its place in the file.</summary>
+    public SweepDraft ReplaceStep(string step, string packed) =>
+        this with
+        {
+            PackedSteps = PackedSteps.SetItem(step, packed),
+        };
 
     /// <summary>Returns a copy with other values. A field that becomes searched loses its fixed value, and the other way round.</summary>
     /// <param name="changes">A result of <see cref="FieldChanges"/>. The value null removes a field.</param>
@@ -107,7 +118,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         {
             // In a file, a key without a value is a mistake.
             settings = settings.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
-            var file = SweepFile.Create(Path, settings, Errors);
+            var file = SweepFile.Create(Path, settings, Errors, PackedSteps);
             var suggestions = ListSuggestions(settings);
             var unfit = suggestions
                 .Keys.Where(path => path != "task" && file.Errors.Any(error => error.Field == $"trial.{path}"))
@@ -125,8 +136,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         paths.Aggregate(settings, (rest, path) => rest.Without(TrialKeys(path)));
 
     /// <summary>Returns the keys of a trial's field in a sweep file. For an empty path, those of the trial.</summary>
-    private static string[] TrialKeys(string path) =>
-        [Spec, "trial", .. ParameterPath.Split(path)];
+    private static string[] TrialKeys(string path) => [Spec, "trial", .. ParameterPath.Split(path)];
 
     private static Dictionary<string, string> ListSuggestions(YamlTree settings) =>
         settings

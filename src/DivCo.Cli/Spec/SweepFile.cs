@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -83,7 +84,13 @@ internal sealed record SweepFile(
 
     /// <summary>Checks the content of a sweep file.</summary>
     /// <param name="found">The errors that are already known.</param>
-    public static SweepFile Create(string path, YamlTree tree, IEnumerable<Finding> found)
+    /// <param name="packedSteps">The values that replace those of <c>step</c>.</param>
+    public static SweepFile Create(
+        string path,
+        YamlTree tree,
+        IEnumerable<Finding> found,
+        IReadOnlyDictionary<string, string> packedSteps
+    )
     {
         var errors = found.ToList();
         var spec = new SweepSpec();
@@ -91,6 +98,8 @@ internal sealed record SweepFile(
         ReadEnvelope(tree, spec, reader);
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
         spec = WithNetworks(spec, FindFolder, reader);
+        spec = NetworkFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
+        StepGoals.Apply(spec);
         errors.AddRange(
             SweepSpecRules
                 .Check(spec)
@@ -122,6 +131,17 @@ internal sealed record SweepFile(
             []
         );
 
+    /// <summary>Returns a copy with an error for each packed step that this user doesn't trust.</summary>
+    public SweepFile RequireTrust() => With(FindUntrustedSteps(), []);
+
+    public IEnumerable<Violation> FindUntrustedSteps() =>
+        from step in StepFields.ListSteps(Spec)
+        where NetworkFields.IsUpload(step.Value) && StepStore.Find(step.Value) is null
+        select new Violation(
+            step.Field,
+            StepStore.DescribeDistrust(Violation.Shorten(UploadName.Split(step.Value).Name))
+        );
+
     /// <summary>Returns a copy that also contains the errors and warnings of a later check.</summary>
     public SweepFile With(IEnumerable<Violation> errors, IEnumerable<Violation> warnings) =>
         this with
@@ -129,6 +149,9 @@ internal sealed record SweepFile(
             Errors = InOrder(Errors.Concat(errors.Select(error => Locate(error, Places)))),
             Warnings = [.. Warnings, .. warnings.Select(warning => Locate(warning, Places))],
         };
+
+    /// <inheritdoc cref="Locate(Violation, IReadOnlyDictionary{string, Place})"/>
+    public Finding Locate(Violation violation) => Locate(violation, Places);
 
     private static List<Finding> InOrder(IEnumerable<Finding> findings) =>
         [.. findings.OrderBy(finding => finding.Place.Line).ThenBy(finding => finding.Place.Column)];
@@ -138,10 +161,12 @@ internal sealed record SweepFile(
     private static SweepSpec WithNetworks(SweepSpec spec, Func<string, string> findFolder, SpecReader reader)
     {
         spec = NetworkFields.Replace(spec, (field, value) =>
-            IsPath(value) ? System.IO.Path.GetFullPath(UserPath.Expand(value), findFolder(field)) : value
+            IsPath(field, value) ? System.IO.Path.GetFullPath(UserPath.Expand(value), findFolder(field)) : value
         );
         foreach (
-            var (field, file) in NetworkFields.ValuesIn(spec).Where(one => IsPath(one.Value) && !File.Exists(one.Value))
+            var (field, file) in NetworkFields
+                .ValuesIn(spec)
+                .Where(one => IsPath(one.Field, one.Value) && !File.Exists(one.Value))
         )
         {
             reader.AddError(
@@ -153,7 +178,8 @@ internal sealed record SweepFile(
 
         return spec;
 
-        static bool IsPath(string value) => !NetworkFields.IsUpload(value) && !value.Contains('\0');
+        static bool IsPath(string field, string value) =>
+            !StepFields.IsStepField(field) && !NetworkFields.IsUpload(value) && !value.Contains('\0');
     }
 
     private static void ReadEnvelope(YamlTree tree, SweepSpec spec, SpecReader reader)

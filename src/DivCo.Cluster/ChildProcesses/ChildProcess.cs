@@ -16,7 +16,7 @@ internal static class ChildProcess
     /// <param name="input">Bytes that the command reads from standard input.</param>
     /// <param name="dataRoot">Folder of data sets. Null to use the folder of this process.</param>
     /// <param name="onlyGpu">UUID of the only GPU that the command sees. Null for the GPUs of the user.</param>
-    public static async Task<ChildResult> RunAsync(
+    public static Task<ChildResult> RunAsync(
         string[] arguments,
         byte[] input,
         string? dataRoot,
@@ -24,12 +24,7 @@ internal static class ChildProcess
         Guid? onlyGpu = null
     )
     {
-        var start = new ProcessStartInfo(Program, arguments)
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
+        var start = new ProcessStartInfo(Program, arguments);
         if (dataRoot is not null)
         {
             start.Environment[DatasetCatalog.DataRootVariable] = dataRoot;
@@ -40,6 +35,16 @@ internal static class ChildProcess
             start.Environment["CUDA_VISIBLE_DEVICES"] = $"GPU-{onlyGpu}";
         }
 
+        return RunAsync(start, input, cancel);
+    }
+
+    /// <summary>Runs any program to its end. If the caller cancels, the process is killed.</summary>
+    /// <exception cref="System.ComponentModel.Win32Exception">The program can't be started.</exception>
+    public static async Task<ChildResult> RunAsync(ProcessStartInfo start, byte[] input, CancellationToken cancel)
+    {
+        start.RedirectStandardInput = true;
+        start.RedirectStandardOutput = true;
+        start.RedirectStandardError = true;
         using var process = Process.Start(start)!;
         try
         {

@@ -4,6 +4,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Options;
 
@@ -129,6 +130,23 @@ internal sealed record ServerOptions
     /// <summary>Returns the path of a network that was exported from PyTorch. The file is named after the SHA-256 of its content.</summary>
     /// <exception cref="TrainingConfigException">The value has no such hash.</exception>
     public string NetworkFile(string value) => Layout.GetUpload(CheckpointFolder.NetworkFile(value));
+
+    /// <summary>Returns why this server must not run a step's code. Null if it may.</summary>
+    /// <param name="step">A value of <c>trial.step</c>.</param>
+    public string? FindCodeRefusal(string step)
+    {
+        var name = Violation.Shorten(UploadName.Split(step).Name);
+        if (Settings.AllowedSteps is { } hashes)
+        {
+            return hashes.Split(',').Contains(NetworkFields.HashOf(step))
+                ? null
+                : $"{name} is Python code, but server {Name} runs only the step of its divco run; train this one with another divco run, or with divco serve --allow-code";
+        }
+
+        return Settings.AllowCode
+            ? null
+            : $"{name} is Python code, which would run with the rights of server {Name}; if its operator trusts all who can submit, start every server with divco serve --allow-code; or train the step with divco run";
+    }
 
     private Uri At(int port) => new($"{(Tls is null ? "http" : "https")}://{new IPEndPoint(Advertise, port)}");
 }

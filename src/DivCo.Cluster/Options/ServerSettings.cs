@@ -122,6 +122,15 @@ internal sealed class ServerSettings
     [Description("Allow plaintext and no tokens beyond loopback: anyone who reaches the server can control it")]
     public bool Insecure { get; init; }
 
+    [Description("Train steps in Python: whoever may submit a sweep can then run any code with this server's rights")]
+    public bool AllowCode { get; init; }
+
+    [
+        Description("Train only the steps with these SHA-256 hashes, separated by commas; used by 'divco run'"),
+        RegularExpression("[0-9a-f]{64}(,[0-9a-f]{64})*", ErrorMessage = "must be SHA-256 hashes, separated by commas")
+    ]
+    public string? AllowedSteps { get; init; }
+
     [Description(
         "Serve Prometheus metrics at /metrics of the admin port; to export over OTLP, set OTEL_EXPORTER_OTLP_ENDPOINT"
     )]

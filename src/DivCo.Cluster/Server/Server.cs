@@ -263,7 +263,8 @@ internal static class Server
         builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));
         builder.Services.AddHostedService<CertificateWatch>();
         builder.Services.AddSingleton<LoggedSweeps>();
-        builder.Services.AddSingleton<ILoggerProvider, TrialLogWriter>();
+        builder.Services.AddSingleton<TrialLogWriter>();
+        builder.Services.AddSingleton<ILoggerProvider>(services => services.GetRequiredService<TrialLogWriter>());
         if (options.Settings.ParentPid is not null)
         {
             builder.Services.AddHostedService<ParentWatch>();

@@ -23,7 +23,7 @@ internal static class SweepDatasets
 
     /// <summary>
     /// Lists every data set that trials of this sweep may use, depending on the settings that the search chooses.
-    /// Empty if a setting that affects the data comes from a range, because its values aren't known in advance.
+    /// Empty if a setting that affects the data comes from a range, because its values aren't known in advance. Leaves out rows from Python.
     /// </summary>
     /// <param name="spec">A complete spec.</param>
     public static IEnumerable<DatasetRequest> List(SweepSpec spec, string? dataRoot)
@@ -41,7 +41,10 @@ internal static class SweepDatasets
             );
         }
 
-        return drawn.Select(values => DatasetRequest.For(SweepDefaults.Resolve(spec, values), Split.Train, dataRoot));
+        return drawn
+            .Select(values => SweepDefaults.Resolve(spec, values))
+            .Where(trial => !StepFields.HasPythonData(trial))
+            .Select(trial => DatasetRequest.For(trial, Split.Train, dataRoot));
     }
 
     /// <summary>

@@ -5,7 +5,7 @@ using DivCo.Protocol.V1;
 namespace DivCo.Training.Rules;
 
 /// <summary>
-/// Fields that name networks exported from PyTorch. In a sweep file, such a field contains the path of the network's file. On a cluster, it
+/// Fields that name networks exported from PyTorch, or a step. In a sweep file, such a field contains the path of the network's file. On a cluster, it
 /// contains an <see cref="UploadName"/>, or only the SHA-256 of the file.
 /// </summary>
 public static class NetworkFields

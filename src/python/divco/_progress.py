@@ -95,7 +95,7 @@ def render_table(sweep: Json) -> str:
                 "td",
                 [
                     label,
-                    read_state(trial),
+                    read_state(trial) + (", inexact" if trial.get("inexact") else ""),
                     f"{trial['step']}/{trial['steps']}",
                     bar,
                     *map(_format, values),

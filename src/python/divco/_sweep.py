@@ -99,6 +99,7 @@ class Sweep:
 
         To find the best trials, sort by rank (1 is the best).
         Values of different steps can't be compared, and a collapsed trial may have a good one.
+        The weights of an inexact trial can't be reproduced bit for bit.
         """
         import pandas
 
@@ -112,6 +113,7 @@ class Sweep:
                 **{f"params.{name}": value for name, value in trial.parameters.items()},
                 **{f"metrics.{name}": value for name, value in trial.metrics.items()},
                 "reason": trial.reason,
+                "inexact": trial.inexact,
             }
             for trial in trials
         ]
@@ -199,6 +201,7 @@ class Trial:
         self.index: int = read_index(status)
         self.state: str = read_state(status)
         self.reason: str = status["reason"]
+        self.inexact: bool = status.get("inexact", False)
         self.step: int = status["step"]
         self.rank: int | None = status.get("rank")
         self.value: float | None = float(status["value"]) if "value" in status else None

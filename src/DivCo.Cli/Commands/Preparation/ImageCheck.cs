@@ -59,10 +59,16 @@ internal static class ImageCheck
         var code = ExitCode.Ok;
         var needsTest = spec.Metrics.Append(spec.Metric).Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
         var trials = SelectTrials(SweepDefaults.Apply(spec))
+            .Where(trial => !StepFields.HasPythonData(trial))
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
             )
             .ToList();
+        if (preview is not null && trials.Count == 0)
+        {
+            terminal.WriteRemark("--preview: there is no picture, because the rows come from the step's Python");
+        }
+
         foreach (var (number, trial) in trials.Index())
         {
             if (trial.Dataset.Name == KnownDataset.ImageFolder && !DatasetPaths.Exists(trial.Dataset.Path))

@@ -115,6 +115,11 @@ internal static class PlanCommand
     /// <summary>Returns the size of the packs for all images and sizes that the search can choose. Null if a size comes from a range.</summary>
     private static long? CountCacheBytes(SweepSpec spec)
     {
+        if (StepFields.HasPythonData(spec.Trial))
+        {
+            return 0;
+        }
+
         var training = SweepDatasets
             .List(spec, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable))
             .Take(SweepDatasets.MaxChecked)

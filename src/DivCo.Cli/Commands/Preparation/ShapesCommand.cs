@@ -51,13 +51,20 @@ internal static class ShapesCommand
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var snapshot = new FolderSnapshot();
-        var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
+        var source = await SweepSource.ReadAsync(arguments, terminal, cancel);
         var draft = (arguments.GetValue(Missing) ?? []).Aggregate(source.Given, (given, field) =>
             given.Change(FieldChanges.Create(field, _notExported))
         );
         var file = (source with { Given = draft }).Resolve();
+        var hasStep = StepFields.HasStep(file.Spec);
+        if (hasStep)
+        {
+            // Only the packed step knows its goals.
+            file = file with { Errors = [.. file.Errors.Where(error => !StepPacker.IsAboutGoal(error.Field))] };
+        }
+
         var searched =
-            from path in _sizes.Where(file.Spec.Parameters.ContainsKey)
+            from path in _sizes.Where(path => !hasStep && file.Spec.Parameters.ContainsKey(path))
             select new Violation(
                 $"parameters.{path}",
                 "can't be searched, because a network is exported for one size of its inputs"
@@ -70,13 +77,23 @@ internal static class ShapesCommand
             var machine = await LocalMachine.ResolveDevicesAsync(
                 arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All,
                 terminal,
-                cancel
+                cancel,
+                hasStep
             );
             RunCommand.CheckDevices(spec, machine.Count, $"--devices {machine}");
             ResultsFolder.ThrowIfUsed(results);
         }
 
         var first = NetworkComparison.SelectTrials(spec).First();
+        if (StepFields.HasPythonData(first))
+        {
+            terminal.WriteResult(
+                new { step = StepPacker.DescribeTrials(spec) },
+                "the rows come from the step's Python"
+            );
+            return;
+        }
+
         var config = TrainingConfig.Parse(first, path => path);
         var model = config.Model;
         var labels = await Task.Run(() => CountLabels(config), cancel).WaitAsync(cancel);
@@ -93,8 +110,9 @@ internal static class ShapesCommand
             $"latents     [rows, {model.LatentDim}]",
         ];
         IReadOnlyList<TensorField>? tensors = null;
+        var isOnThisMachine = config.Dataset.Path is null || DatasetPaths.Exists(config.Dataset.Path);
         var examples = arguments.GetValue(Examples);
-        if (examples is not null || first.HasStep)
+        if (examples is not null || (hasStep && isOnThisMachine))
         {
             tensors = await Task.Run(() => ReadTensors(config, rows, examples), cancel).WaitAsync(cancel);
             lines = [.. tensors.Select(tensor => Describe(tensor, rows))];
@@ -111,7 +129,7 @@ internal static class ShapesCommand
                 labels,
                 compares_features = ComparesFeatures(spec),
                 given = _sizes.Where(draft.IsGiven),
-                has_goal = file.Spec.Metric is not null || file.Spec.Metrics.Count > 0,
+                step = hasStep ? StepPacker.DescribeTrials(spec) : null,
                 tensors,
                 rows,
             },

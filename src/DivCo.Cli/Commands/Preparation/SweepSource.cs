@@ -35,6 +35,21 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     /// <exception cref="CommandException">The source doesn't exist or can't be read, or a value of <c>--set</c> isn't YAML.</exception>
     public static async Task<SweepSource> OpenAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        var source = await ReadAsync(arguments, terminal, cancel);
+        if (!source.Given.IsGiven(StepFields.Path))
+        {
+            return source;
+        }
+
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
+        var packed = await StepPacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
+        return source with { Given = packed };
+    }
+
+    /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's step, and so runs none of its code.</summary>
+    /// <inheritdoc cref="OpenAsync" path="/exception"/>
+    public static async Task<SweepSource> ReadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
         if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromContent))
         {
             throw new CommandException(
@@ -56,7 +71,8 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel);
+        var hasStep = SweepDraft.Empty.Change(changes).IsGiven(StepFields.Path);
+        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, hasStep);
         var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);
         var images = SweepDraft

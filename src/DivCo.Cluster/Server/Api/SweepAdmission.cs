@@ -27,7 +27,7 @@ internal sealed class SweepAdmission(
     /// <summary>The same for the data of a sweep that has succeeded. No trial will compare them, so this check must finish.</summary>
     private static readonly TimeSpan _comparisonTimeout = TimeSpan.FromSeconds(100);
 
-    /// <summary>Checks the settings, the caller's right to read the images, the data and the networks, in this order.</summary>
+    /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the data and the networks, in this order.</summary>
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
     /// <param name="spec">The complete spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
@@ -41,6 +41,12 @@ internal sealed class SweepAdmission(
     )
     {
         Refuse(SweepSpecRules.Check(spec));
+        Refuse([
+            .. from step in StepFields.ListSteps(spec)
+            let refusal = options.FindCodeRefusal(step.Value)
+            where refusal is not null
+            select new Violation(step.Field, refusal),
+        ]);
         await CheckDevices(spec);
 
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
@@ -50,6 +56,7 @@ internal sealed class SweepAdmission(
             .. DatasetBounds.Check(spec, isOwner).Except(admitted),
             .. await RenewUploads(spec, context.CancellationToken),
         ]);
+        Refuse([.. CheckKinds(spec)]);
 
         try
         {
@@ -92,6 +99,38 @@ internal sealed class SweepAdmission(
         )
         {
             throw ApiErrors.Refused($"a trial without trial.step needs libtorch, but {reason}");
+        }
+    }
+
+    /// <summary>Returns why this server doesn't accept a step's bundle. Null if it does. Runs none of the bundle's code.</summary>
+    /// <param name="step">The step's name and hash.</param>
+    public static string? FindStepError(string step, string path, ServerOptions options)
+    {
+        try
+        {
+            _ = StepBundle.Read(path);
+            return options.FindCodeRefusal(step);
+        }
+        catch (InvalidDataException e)
+        {
+            return $"{Violation.Shorten(UploadName.Split(step).Name)} cannot be used: {e.Message}";
+        }
+    }
+
+    /// <summary>Checks that steps are bundles, and that networks aren't: the upload of a bundle skips the tests of a network.</summary>
+    private IEnumerable<Violation> CheckKinds(SweepSpec spec)
+    {
+        foreach (var (field, value) in NetworkFields.ValuesIn(spec))
+        {
+            var path = options.NetworkFile(value);
+            if (StepFields.IsStepField(field) && FindStepError(value, path, options) is { } error)
+            {
+                yield return new(field, error);
+            }
+            else if (!StepFields.IsStepField(field) && StepBundle.IsBundle(path))
+            {
+                yield return new(field, "is a step, not a network; name it in trial.step");
+            }
         }
     }
 
@@ -229,7 +268,7 @@ internal sealed class SweepAdmission(
     {
         const string Unchecked =
             "trial.model: the server couldn't finish its check of the networks; to see their warnings, run divco validate";
-        if (!NetworkFields.ValuesIn(spec).Any())
+        if (StepFields.HasStep(spec) || !NetworkFields.ValuesIn(spec).Any())
         {
             return [];
         }

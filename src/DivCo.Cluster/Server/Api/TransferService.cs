@@ -93,13 +93,16 @@ internal sealed class TransferService(
         var mayReadUploads = AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer;
         var download = new SweepDownload(options.GetSweepFolder(id));
         await Send(download.ListResults(first.Folder));
+        var coordinator = grains.GetGrain<ICoordinatorGrain>(id);
+        var sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);
         if (first.Folder != "")
         {
+            // The checkpoint of a step can't generate without the step's code.
+            var own = StepFields.HasStep(sweep.Spec) ? uploads.FindUsed([options.GetSweepFolder(id).Root]) : [];
+            await Send(download.ListUploads(own.Where(name => Path.GetExtension(name) == ".pt2"), mayReadUploads));
             return;
         }
 
-        var coordinator = grains.GetGrain<ICoordinatorGrain>(id);
-        var sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);
         foreach (var trial in Enumerable.Range(0, sweep.Status.Counts.Total))
         {
             await Send(await download.FindLost(trial, () => ListKept(coordinator, trial)));
@@ -195,11 +198,9 @@ internal sealed class TransferService(
                 throw ApiErrors.Refused("a pack of the list is missing; send the packs first");
             }
 
-            var test = new NetworkTest(path, header.OnlyEvaluates ? NetworkUse.Evaluation : NetworkUse.Training);
-            if (!isPack && !isList && await NetworkChecks.Run(() => test.FindErrorAsync(cancel), cancel) is { } problem)
+            if (!isPack && !isList && await FindError(path, header, cancel) is { } problem)
             {
-                var reasons = problem.Replace("\n", "; also, ", StringComparison.Ordinal);
-                throw ApiErrors.Refused($"{Violation.Shorten(header.File)} cannot be used: {reasons}");
+                throw ApiErrors.Refused(problem);
             }
 
             File.Move(path, uploads.PathOf(name), overwrite: true);
@@ -211,6 +212,22 @@ internal sealed class TransferService(
             Deletion.Delete(new WorkingFile(path));
             throw;
         }
+    }
+
+    /// <summary>Tests a network in a child process. Of a step, it only checks the form, because anything else would run the step's code.</summary>
+    private async Task<string?> FindError(string path, FileChunk header, CancellationToken cancel)
+    {
+        if (StepBundle.IsBundle(path))
+        {
+            var step = UploadName.Join(Path.GetFileNameWithoutExtension(header.File), header.Sha256);
+            return SweepAdmission.FindStepError(step, path, options);
+        }
+
+        var test = new NetworkTest(path, header.OnlyEvaluates ? NetworkUse.Evaluation : NetworkUse.Training);
+        var reasons = await NetworkChecks.Run(() => test.FindErrorAsync(cancel), cancel);
+        return reasons is null
+            ? null
+            : $"{Violation.Shorten(header.File)} cannot be used: {reasons.Replace("\n", "; also, ", StringComparison.Ordinal)}";
     }
 
     private async Task MakeRoom(long reserve, CancellationToken cancel)

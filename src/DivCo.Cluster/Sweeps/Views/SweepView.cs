@@ -102,6 +102,20 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     public Checkpoint CreateCheckpoint(int trial, CheckpointEntry entry) =>
         new TrialFiles(new TrialId(id, trial), GetFolders(trial)).Describe(entry);
 
+    /// <summary>Returns why a trial's weights can't be reproduced. Null if they can.</summary>
+    private static string? FindInexactness(SweepSpec spec, TrialRecord trial)
+    {
+        var drawn = trial.Parameters.Fields.GetValueOrDefault("exact");
+        if (drawn is null ? spec.Trial is { HasExact: true, Exact: false } : !drawn.BoolValue)
+        {
+            return "it trains with exact: false";
+        }
+
+        return trial.Checkpoints is [.., { IsInexact: true }]
+            ? "it continued on another hardware class or arithmetic"
+            : null;
+    }
+
     public Trial CreateTrial(CoordinatorState state, TrialRecord trial, TrialRanking ranking)
     {
         var view = new Trial
@@ -134,11 +148,11 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             TimeSpent = TimeSpentView.Create([trial]),
         };
         view.Parameters.Add(trial.Parameters.Fields);
-        if (trial.Checkpoints is [.., { IsInexact: true }])
+        if (FindInexactness(state.Spec!, trial) is { } cause)
         {
+            view.Inexact = true;
             view.Remark += view.Remark.Length > 0 ? "; " : "";
-            view.Remark +=
-                "is inexact: it continued on another hardware class or arithmetic, so its weights can't be reproduced bit for bit";
+            view.Remark += $"is inexact: {cause}, so its weights can't be reproduced bit for bit";
         }
 
         if (MetricNames.WarnOfCopies(trial.Report.Metrics) is { } warning)

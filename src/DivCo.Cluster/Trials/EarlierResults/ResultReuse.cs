@@ -107,10 +107,7 @@ internal static class ResultReuse
             && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
         var start = HasCheckpoint(trial, step) ? null : same[^1];
         return new(
-            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step))
-            {
-                TakesPictures = valid.Samples || !trial.HasStep,
-            },
+            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step)),
             remark
         );
     }
@@ -301,11 +298,6 @@ internal static class ResultReuse
                 .Checkpoints.Where(one => one.Samples is not null)
                 .Select(one => one.Samples!.TestSha256);
             var samples = isCurrent && heldOut.Distinct().SequenceEqual([data.Test]);
-            if (trial.HasStep)
-            {
-                return new(trial, samples, Evaluation: false);
-            }
-
             var tests = earlier
                 .Checkpoints.Where(one => one.Evaluation is not null)
                 .Select(one => one.Evaluation!.TestSha256)
@@ -382,8 +374,4 @@ internal sealed record Reusable(
     IReadOnlyList<WrittenCheckpoint> Checkpoints,
     WrittenCheckpoint? Start,
     IReadOnlyList<MetricsLine> Reports
-)
-{
-    /// <summary>False if the earlier pictures may show other held-out rows.</summary>
-    public bool TakesPictures { get; init; } = true;
-}
+);

@@ -20,6 +20,11 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <param name="took">Training time of the trial, from its first step on. Null if that's unknown.</param>
     public void Add(TrialId id, TrialSpec trial, TimeSpan? took)
     {
+        if (trial.HasStep)
+        {
+            return; // its settings don't name everything that decides its weights
+        }
+
         var folder = FolderOf(trial);
         try
         {
@@ -103,10 +108,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
             List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
-            if (found.TakesPictures)
-            {
-                claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
-            }
+            claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
 
             return new ReusedResults(
                 found,

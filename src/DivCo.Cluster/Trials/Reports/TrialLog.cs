@@ -8,6 +8,9 @@ namespace DivCo.Cluster.Trials;
 /// <summary>Reader of a trial's log. Each server writes its own file, and the reader returns every line once.</summary>
 internal sealed class TrialLog(string folder)
 {
+    /// <summary>The level of the lines that a step has printed.</summary>
+    public const string OutputLevel = "output";
+
     private const int PieceBytes = 1 << 20;
 
     private readonly Dictionary<string, long> _read = [];

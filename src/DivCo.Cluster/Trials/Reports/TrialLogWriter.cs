@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using System.Threading.Channels;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
@@ -12,12 +13,18 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>
 /// Logger that saves this server's messages about a trial next to the trial's other files, for <c>divco logs</c>. Logging never blocks.
-/// If the file system is too slow or rejects the write, lines are lost here but remain in the server's own log.
+/// If the file system is too slow or rejects the write, lines are lost here but remain in the server's own log. It also saves what steps print.
 /// </summary>
-internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps, TimeProvider time) : ILoggerProvider
+internal sealed partial class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps, TimeProvider time)
+    : ILoggerProvider
 {
     private const string Trial = "Trial";
-    private const int Backlog = 1000;
+    private const int Backlog = 10_000;
+    private const int MaxOutputLength = 4000;
+
+    /// <summary>A trial's log on one server takes no more output once it has this size. The server's own messages still fit.</summary>
+    private const long MaxOutputBytes = 16 << 20;
+
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
 
     private readonly Channel<(TrialId Trial, LogLine Line)> _queue = Channel.CreateBounded<(TrialId, LogLine)>(
@@ -35,13 +42,49 @@ internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps,
         _ = Task.WaitAny([_pump ?? Task.CompletedTask], _timeout);
     }
 
-    private void Write(TrialId trial, LogLevel level, string text)
+    /// <summary>Saves a line that a trial's step has printed.</summary>
+    public void WriteOutput(TrialId trial, string line)
+    {
+        // Steps must not control the terminal of whoever reads the log. Of a progress bar, only the last state counts.
+        var last = line.TrimEnd('\r').Split('\r')[^1];
+        var plain = Escapes().Replace(last, "");
+        Write(trial, TrialLog.OutputLevel, plain.Length > MaxOutputLength ? $"{plain[..MaxOutputLength]}..." : plain);
+    }
+
+    [GeneratedRegex(@"\e\[[0-9;?]*[A-Za-z]|[\p{Cc}-[\t]]")]
+    private static partial Regex Escapes();
+
+    private static async Task AppendAsync(string path, IEnumerable<LogLine> lines)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        await using var file = new FileStream(path, FileMode.Append, FileAccess.Write, FileShare.Read);
+        foreach (var line in lines)
+        {
+            var hadRoom = file.Position < MaxOutputBytes;
+            if (hadRoom || line.Level != TrialLog.OutputLevel)
+            {
+                await file.WriteAsync(Encode(line));
+            }
+
+            if (hadRoom && file.Position >= MaxOutputBytes)
+            {
+                var notice =
+                    $"this log has {MaxOutputBytes >> 20} MiB, so it leaves out what the step prints from now on";
+                await file.WriteAsync(Encode(new LogLine(line) { Level = TrialLog.OutputLevel, Text = notice }));
+            }
+        }
+
+        static byte[] Encode(LogLine line) =>
+            [.. JsonSerializer.SerializeToUtf8Bytes(line, StateJson.Options), (byte)'\n'];
+    }
+
+    private void Write(TrialId trial, string level, string text)
     {
         LazyInitializer.EnsureInitialized(ref _pump, () => Task.Run(Pump));
         var line = new LogLine
         {
             At = time.GetUtcNow().ToTimestamp(),
-            Level = ClusterTelemetry.ToSnakeCase(level),
+            Level = level,
             Text = text,
             TraceId = Activity.Current is { Recorded: true } span ? span.TraceId.ToHexString() : "",
         };
@@ -50,27 +93,37 @@ internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps,
 
     private async Task Pump()
     {
-        await foreach (var (trial, line) in _queue.Reader.ReadAllAsync())
+        while (await _queue.Reader.WaitToReadAsync())
         {
-            if (sweeps.FindClaim(trial.Sweep) is not { } claim)
+            List<(TrialId Trial, LogLine Line)> waiting = [];
+            while (waiting.Count < Backlog && _queue.Reader.TryRead(out var next))
             {
-                continue;
+                waiting.Add(next);
             }
 
-            try
+            foreach (var lines in waiting.GroupBy(one => one.Trial, one => one.Line))
             {
-                var folders = options.GetTrialFolders(trial);
-                var file = options.GetSweepFolder(trial.Sweep).Resolve(folders.GetLog(options.Name));
-                await claim.WriteAsync(file, async pinned =>
-                {
-                    Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
-                    await File.AppendAllTextAsync(pinned, JsonSerializer.Serialize(line, StateJson.Options) + "\n");
-                });
+                await SaveAsync(lines.Key, lines);
             }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-            {
-                // The trial itself reports that its output can't be written.
-            }
+        }
+    }
+
+    private async Task SaveAsync(TrialId trial, IEnumerable<LogLine> lines)
+    {
+        if (sweeps.FindClaim(trial.Sweep) is not { } claim)
+        {
+            return;
+        }
+
+        try
+        {
+            var folders = options.GetTrialFolders(trial);
+            var file = options.GetSweepFolder(trial.Sweep).Resolve(folders.GetLog(options.Name));
+            await claim.WriteAsync(file, pinned => AppendAsync(pinned, lines));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The trial itself reports that its output can't be written.
         }
     }
 
@@ -106,7 +159,7 @@ internal sealed class TrialLogWriter(ServerOptions options, LoggedSweeps sweeps,
                 {
                     writer.Write(
                         trial,
-                        logLevel,
+                        ClusterTelemetry.ToSnakeCase(logLevel),
                         formatter(state, exception) + (exception is null ? "" : $": {exception.Message}")
                     );
                     return;

@@ -1,0 +1,195 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using DivCo.Cli.Connection;
+using DivCo.Cli.Output;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+using Google.Protobuf;
+
+namespace DivCo.Cli.Spec;
+
+/// <summary>
+/// Packs the steps that a sweep names as <c>train.py:Step</c> into the <see cref="StepStore"/>. The user's Python does that, and runs the step's
+/// constructor for it.
+/// </summary>
+internal static class StepPacker
+{
+    private const int ShownLines = 20;
+    private const string Start =
+        "import sys; sys.path[0] = sys.argv.pop(); from divco import _packing; _packing.main()";
+
+    /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
+    /// <param name="file">The resolved draft. If it has other errors, nothing is packed.</param>
+    /// <param name="trustsCode">True if the user has allowed the code of a sweep that somebody else has written.</param>
+    /// <exception cref="CommandException">The user trusts a packed step, but its bundle is missing.</exception>
+    public static async Task<SweepDraft> PackAsync(
+        SweepDraft draft,
+        SweepFile file,
+        bool trustsCode,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        // The step may still provide a metric's goal, and its path may have parts that a server would refuse.
+        if (!file.Errors.All(error => IsAboutGoal(error.Field) || StepFields.IsStepField(error.Field)))
+        {
+            return draft;
+        }
+
+        foreach (var (field, step) in StepFields.ListSteps(file.Spec).DistinctBy(one => one.Value))
+        {
+            var place = file.Places.GetValueOrDefault(field, new Place(1, 1));
+            var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
+            if (NetworkFields.IsUpload(step))
+            {
+                _ = trustsCode ? StepStore.Locate(step, GetFolder(file.Path), trustsCode) : null;
+                continue;
+            }
+
+            // divco writes only hashes into a spec.yaml. So a stranger may have prepared this one, with a file beside it.
+            var isForeign = place.Kind == PlaceKind.File && Path.GetFileName(file.Path) == new SweepFolder("").SpecPath;
+            var answer =
+                isForeign && !trustsCode
+                    ? new Answer(Error: StepStore.DescribeDistrust(Violation.Shorten(step)))
+                    : await PackAsync(step, folder, file.Spec, cancel);
+            if (answer.Remark is { } remark)
+            {
+                terminal.WriteRemark(remark);
+            }
+
+            draft = answer.Value is { } packed
+                ? draft.ReplaceStep(step, packed)
+                : draft with
+                {
+                    Errors = [.. draft.Errors, file.Locate(SplitField(answer.Error!, field))],
+                };
+        }
+
+        return draft;
+    }
+
+    /// <summary>Reads a sweep file, and packs its steps.</summary>
+    /// <inheritdoc cref="SweepFile.Read"/>
+    public static async Task<SweepFile> ReadAsync(
+        string path,
+        bool trustsCode,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var draft = SweepFile.ReadDraft(path);
+        return (await PackAsync(draft, draft.Resolve(), trustsCode, terminal, cancel)).Resolve();
+    }
+
+    /// <summary>Packs one step.</summary>
+    /// <param name="step">A file or a module, a colon, and a name in it.</param>
+    /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
+    /// <param name="spec">A sweep whose arguments have no errors.</param>
+    public static async Task<Answer> PackAsync(string step, string folder, SweepSpec spec, CancellationToken cancel)
+    {
+        var colon = step.LastIndexOf(':');
+        if (colon <= 0 || colon == step.Length - 1 || step.Any(char.IsControl))
+        {
+            return new(
+                Error: $"'{Violation.Shorten(step)}' is no step; expected a Python file and a class or function in it, such as train.py:Step"
+            );
+        }
+
+        var module = step[..colon];
+        if (module.EndsWith(".py", StringComparison.Ordinal))
+        {
+            module = Path.GetFullPath(UserPath.Expand(module), folder);
+            if (!File.Exists(module))
+            {
+                return new(Error: $"there is no file {module}; give its path relative to the sweep file");
+            }
+        }
+
+        var request = DescribeTrials(spec);
+        request["step"] = module + step[colon..];
+        return await RunPythonAsync(request.ToJsonString(), folder, cancel);
+    }
+
+    /// <summary>Returns what the packing must know about a sweep, as the fields of <c>divco._packing.Request</c>.</summary>
+    public static JsonObject DescribeTrials(SweepSpec spec)
+    {
+        var first = NetworkComparison.SelectTrials(SweepDefaults.Apply(WithoutSearchedSteps(spec))).First();
+        var later =
+            from parameter in spec.Parameters
+            where parameter.Key.StartsWith("arguments.", StringComparison.Ordinal)
+            from value in parameter.Value.Values.Skip(1)
+            where value.HasStringValue
+            select JsonValue.Create(value.StringValue);
+        var arguments = first.Arguments.Select(one =>
+            KeyValuePair.Create(one.Key, JsonNode.Parse(JsonFormatter.Default.Format(one.Value)))
+        );
+        return new()
+        {
+            ["arguments"] = new JsonObject(arguments),
+            ["named_files"] = new JsonArray([.. later]),
+            ["loads_data"] = StepFields.HasPythonData(first),
+        };
+    }
+
+    /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>
+    public static bool IsAboutGoal(string field) => field.StartsWith("metric", StringComparison.Ordinal);
+
+    /// <summary>Converts a message that may start with a field of the trial.</summary>
+    /// <param name="otherwise">The field of a message that names none.</param>
+    public static Violation SplitField(string message, string otherwise) =>
+        message.Split(": ", 2) is [var field, var rest] && field.StartsWith("trial.", StringComparison.Ordinal)
+            ? new(field, rest)
+            : new(otherwise, message);
+
+    /// <summary>Their values may be invalid until they are packed.</summary>
+    private static SweepSpec WithoutSearchedSteps(SweepSpec spec)
+    {
+        var copy = spec.Clone();
+        copy.Parameters.Remove(StepFields.Path);
+        copy.Trial ??= new();
+        copy.Trial.Step = "any";
+        return copy;
+    }
+
+    private static string GetFolder(string file) => Path.GetDirectoryName(Path.GetFullPath(file))!;
+
+    private static async Task<Answer> RunPythonAsync(string request, string folder, CancellationToken cancel)
+    {
+        var python = Environment.GetEnvironmentVariable("DIVCO_PYTHON") is { Length: > 0 } named ? named : "python3";
+        var advice = "install PyTorch 2.10 or later there, or set DIVCO_PYTHON to the python that has it";
+        var start = new ProcessStartInfo(python, ["-c", Start, Path.Combine(AppContext.BaseDirectory, "python")])
+        {
+            WorkingDirectory = folder,
+        };
+        start.Environment["PYTHONHASHSEED"] = "0";
+        try
+        {
+            var end = await ChildProcess.RunAsync(start, System.Text.Encoding.UTF8.GetBytes(request), cancel);
+            var json = end.Output.Split('\n')[^1];
+            if (end.ExitCode == 0 && json.StartsWith('{'))
+            {
+                return JsonSerializer.Deserialize<Answer>(json, JsonSerializerOptions.Web)!;
+            }
+
+            var lines = string.Join('\n', end.Errors.TrimEnd().Split('\n').TakeLast(ShownLines));
+            var lacksTorch = lines.Contains("No module named 'torch'", StringComparison.Ordinal);
+            return new(
+                Error: lacksTorch
+                    ? $"{python} has no PyTorch; {advice}"
+                    : $"{python} ended with code {end.ExitCode} while it packed the step:\n{lines}"
+            );
+        }
+        catch (Win32Exception e)
+        {
+            return new(Error: $"can't start {python} ({new Win32Exception(e.NativeErrorCode).Message}); {advice}");
+        }
+    }
+
+    /// <param name="Value">The step's name with the hash of its bundle. Null after an error.</param>
+    /// <param name="Remark">The parts in which the step differs from the last one of its name. Null if it doesn't.</param>
+    internal sealed record Answer(string? Value = null, string? Remark = null, string? Error = null);
+}
