@@ -49,7 +49,8 @@ def tokenizer():
 
 def spectrogram(waves):
     """Returns log magnitudes [..., 129, frames] of waves [..., frames * HOP]."""
-    spectrum = torch.stft(waves, WINDOW, HOP, window=torch.hann_window(WINDOW), return_complex=True)
+    window = torch.hann_window(WINDOW, device=waves.device)
+    spectrum = torch.stft(waves, WINDOW, HOP, window=window, return_complex=True)
     return (spectrum.abs()[..., :-1] + 0.1).log()
 
 

@@ -59,7 +59,8 @@ class Step(nn.Module):
         self.D = Discriminator()
 
     def judge_generated(self, classes):
-        return self.D(self.G(torch.randn(len(classes), LATENTS), torch.eye(CLASSES)[classes]))
+        latents = torch.randn(len(classes), LATENTS, device=classes.device)
+        return self.D(self.G(latents, F.one_hot(classes, CLASSES).float()))
 
     @divco.update("D")
     def d(self, batch):

@@ -107,7 +107,7 @@ class Step(nn.Module):
         self.D = Discriminator()
 
     def generate(self, classes):
-        return self.G(torch.randn(len(classes), 3 * CHUNK), classes)
+        return self.G(torch.randn(len(classes), 3 * CHUNK, device=classes.device), classes)
 
     def hinge(self, real, classes):
         with torch.no_grad():
@@ -128,5 +128,5 @@ class Step(nn.Module):
         filters = [weight.flatten(1) for weight in self.G.parameters() if weight.dim() == 4]
         return {
             "adv": -self.D(self.generate(batch["label"]), batch["label"]),
-            "orthogonal": sum((w @ w.T * (1 - torch.eye(len(w)))).square().sum() for w in filters),
+            "orthogonal": sum((w @ w.T * (1 - torch.eye(len(w), device=w.device))).square().sum() for w in filters),
         }

@@ -33,14 +33,17 @@ class Step(nn.Module):
         self.D = Discriminator()
         self.bce = nn.BCELoss()
 
+    def generate(self, real):
+        return self.G(torch.randn(len(real), LATENTS, 1, 1, device=real.device))
+
     @divco.update("D")
     def d(self, batch):
-        rows = len(batch["image"])
-        fake = self.G(torch.randn(rows, LATENTS, 1, 1))
-        self.bce(self.D(batch["image"]), torch.ones(rows)).backward()
-        self.bce(self.D(fake.detach()), torch.zeros(rows)).backward()
+        real = batch["image"]
+        fake = self.generate(real)
+        self.bce(self.D(real), real.new_ones(len(real))).backward()
+        self.bce(self.D(fake.detach()), real.new_zeros(len(real))).backward()
 
     @divco.update("G")
     def g(self, batch):
-        rows = len(batch["image"])
-        return self.bce(self.D(self.G(torch.randn(rows, LATENTS, 1, 1))), torch.ones(rows))
+        real = batch["image"]
+        return self.bce(self.D(self.generate(real)), real.new_ones(len(real)))

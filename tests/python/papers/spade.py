@@ -108,7 +108,8 @@ class Step(nn.Module):
         self.perceptual = Perceptual(Stages(), STAGE_WEIGHTS)
 
     def generate(self, batch):
-        return self.G(batch["input"], torch.randn(len(batch["input"]), LATENTS))
+        inputs = batch["input"]
+        return self.G(inputs, torch.randn(len(inputs), LATENTS, device=inputs.device))
 
     def judge(self, batch, fake):
         return [self.D(torch.cat([batch["input"], images], 1)) for images in (fake, batch["target"])]

@@ -129,11 +129,11 @@ class Step(nn.Module):
         self.D = Discriminator()
 
     def judge_generated(self, labels):
-        return self.D(self.G(torch.randn(len(labels), LATENTS), labels), labels)
+        return self.D(self.G(torch.randn(len(labels), LATENTS, device=labels.device), labels), labels)
 
     @divco.update("D")
     def d(self, batch):
-        labels = torch.eye(CLASSES)[batch["label"]]
+        labels = F.one_hot(batch["label"], CLASSES).float()
         real = batch["image"].requires_grad_()
         on_real = self.D(real, labels)
         (slope,) = torch.autograd.grad(on_real.sum(), real, create_graph=True)
@@ -144,4 +144,4 @@ class Step(nn.Module):
 
     @divco.update("G")
     def g(self, batch):
-        return F.softplus(-self.judge_generated(torch.eye(CLASSES)[batch["label"]]))
+        return F.softplus(-self.judge_generated(F.one_hot(batch["label"], CLASSES).float()))

@@ -5,6 +5,7 @@ generator.
 import divco
 import torch
 from torch import nn
+from torch.nn import functional as F
 
 from .acgan import CLASSES, LATENTS, Generator
 
@@ -38,9 +39,9 @@ class Step(nn.Module):
     @divco.update("D")
     def critic(self, batch):
         real = batch["image"]
-        labels = torch.eye(CLASSES)[batch["label"]]
-        fake = self.G(torch.randn(len(real), LATENTS), labels).detach()
-        epsilon = torch.rand(len(real), 1, 1, 1)
+        labels = F.one_hot(batch["label"], CLASSES).float()
+        fake = self.G(torch.randn(len(real), LATENTS, device=real.device), labels).detach()
+        epsilon = torch.rand(len(real), 1, 1, 1, device=real.device)
         mixed = (epsilon * real + (1 - epsilon) * fake).requires_grad_()
         (slope,) = torch.autograd.grad(self.D(mixed, labels).sum(), mixed, create_graph=True)
         return {
@@ -50,5 +51,5 @@ class Step(nn.Module):
 
     @divco.update("G", every=5)
     def g(self, batch):
-        labels = torch.eye(CLASSES)[batch["label"]]
-        return -self.D(self.G(torch.randn(len(labels), LATENTS), labels), labels)
+        labels = F.one_hot(batch["label"], CLASSES).float()
+        return -self.D(self.G(torch.randn(len(labels), LATENTS, device=labels.device), labels), labels)
