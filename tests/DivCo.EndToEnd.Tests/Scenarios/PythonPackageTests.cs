@@ -79,6 +79,23 @@ public sealed class PythonPackageTests
         await Run(scenario, "test_run.py", tests);
     }
 
+    [Fact]
+    public async Task A_child_trains_ordinary_code_as_PyTorch_does_and_names_hidden_state()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_child.py", "OrdinaryCode", "HiddenState", "Warnings", "Forms", "OwnOptimizers");
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Two_new_children_continue_ordinary_code_with_the_hash_of_one()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_child.py", "OrdinaryCodeOnTwoWorkers");
+    }
+
     [Theory]
     [InlineData("Saving")]
     [InlineData("AgainstPyTorch")]
@@ -149,13 +166,13 @@ public sealed class PythonPackageTests
         scenario.Environment["ONEDNN_MAX_CPU_ISA"] = "AVX2";
     }
 
-    private static async Task Run(Scenario scenario, string file, string tests)
+    private static async Task Run(Scenario scenario, string file, params string[] tests)
     {
         Python.Require("torch", "safetensors", "PIL");
         var python = scenario.Start(
             "python",
             Python.Program,
-            [Path.Combine(Installation.Repository, "tests/python", file), tests],
+            [Path.Combine(Installation.Repository, "tests/python", file), .. tests],
             null,
             new("PYTHONPATH", Installation.PythonPath),
             new("OMP_NUM_THREADS", "1")

@@ -6,6 +6,7 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.utils._pytree import tree_map_only
 from torch.utils.data import DataLoader, IterableDataset, default_collate
 
 from ..data import Data
@@ -97,8 +98,13 @@ class Rows:
             except Exception as error:
                 raise StepError(f"row {index} of the Dataset can't be read:\n{format_traceback(error)}") from None
         self._generators.seed(request.seed, "collate", request.rows)
-        collate = self._data.collate_fn or getattr(dataset, "collate_fn", None) or default_collate
+        collate = self._data.collate_fn or getattr(dataset, "collate_fn", None) or _collate
         return _name(collate(rows))
+
+
+def _collate(rows: list[Any]) -> Any:
+    """In PyTorch's loader processes, default_collate returns contiguous tensors, and code relies on that."""
+    return tree_map_only(Tensor, Tensor.contiguous, default_collate(rows))
 
 
 def checksum_batch(value: Any) -> str:

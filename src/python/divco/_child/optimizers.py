@@ -15,6 +15,8 @@ from .errors import StepError, format_names
 from .step import Step
 
 _FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
+_LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
+"""The options that configure_optimizers may give a scheduler, with the values that mean what divco does."""
 
 
 @dataclasses.dataclass
@@ -174,7 +176,10 @@ def _is_optimizer(value: object) -> bool:
 
 
 def _flatten(result: Any) -> Iterator[Any]:
-    if isinstance(result, (list, tuple, Mapping)):
+    if isinstance(result, Mapping) and result.keys() & _LIGHTNING_OPTIONS.keys() and "scheduler" in result:
+        _check_lightning_options(result)
+        yield from _flatten([result["scheduler"], result.get("optimizer")])
+    elif isinstance(result, (list, tuple, Mapping)):
         for part in result.values() if isinstance(result, Mapping) else result:
             yield from _flatten(part)
     elif _is_optimizer(result) or _is_optimizer(getattr(result, "optimizer", None)):
@@ -183,6 +188,15 @@ def _flatten(result: Any) -> Iterator[Any]:
         raise StepError(
             f"create_optimizers returns {result!r:.60}; expected optimizers and schedulers, in lists or dictionaries"
         )
+
+
+def _check_lightning_options(options: Mapping[str, Any]) -> None:
+    for name, allowed in _LIGHTNING_OPTIONS.items():
+        if options.get(name, allowed) != allowed:
+            raise StepError(
+                f"create_optimizers: a scheduler's {name} is {options[name]!r}, but divco moves schedulers once in "
+                f"each step; count its schedule in steps, and set {name} to {allowed!r}"
+            )
 
 
 def _check(optimizer: Optimizer) -> None:

@@ -1,0 +1,240 @@
+"""Tests the child's code in this process, without the program. PythonPackageTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_child.py HiddenState -k Pool
+"""
+
+import unittest
+import warnings
+from unittest import mock
+
+import divco
+import hidden_steps
+import ordinary_steps
+import plain_loop
+import torch
+from divco._child.data import Rows
+from divco._child.errors import StepError
+from ordinary_steps import Base
+from stand_in import Trial, run_loop
+from torch import nn, optim
+
+AUDITS = (0, 1, 2, 4, 8)
+
+
+def for_each(cases):
+    """Returns a decorator that gives a class one test for each step. The test calls the method `check`."""
+
+    def add_tests(tests):
+        for case in cases:
+            setattr(tests, f"test_{case.__name__}", lambda self, case=case: self.check(case))
+        return tests
+
+    return add_tests
+
+
+class ChildTest(unittest.TestCase):
+    checks_rows = False  # that check forks twice, which takes half of a test's time
+
+    def setUp(self):
+        self.enterContext(warnings.catch_warnings(action="ignore"))
+        if not self.checks_rows:
+            self.enterContext(mock.patch.object(Rows, "fingerprint", return_value=""))
+
+    def assert_as_in_pytorch(self, trial, create, limit=1e-4, **settings):
+        loop = run_loop(create, trial.step, trial.shards, **settings)
+        errors = plain_loop.measure_errors(loop, *trial.save())
+        self.assertTrue(all(error < limit for error in errors), errors)
+
+    def assert_one_hash(self, create, steps=4, **settings):
+        """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
+        alone = Trial(create, **settings).train(steps // 2)
+        continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
+        self.assertEqual(alone.check("audit"), continued.check("prove"))
+        self.assertEqual(alone.train(steps).hash(), continued.train(steps).hash())
+        return alone
+
+    def assert_refused(self, create, *words):
+        with self.assertRaises(StepError) as raised:
+            Trial(create).train(10, AUDITS)
+        for word in words:
+            self.assertIn(word, str(raised.exception))
+
+
+@for_each(ordinary_steps.CASES + ordinary_steps.BF16_CASES)
+class OrdinaryCode(ChildTest):
+    """One shard trains as a plain loop does."""
+
+    def check(self, case):
+        precision = "bf16" if case in ordinary_steps.BF16_CASES else "float32"
+        trial = Trial(case, shards=1, precision=precision).train(6, audits=[2])
+        self.assert_as_in_pytorch(trial, case, precision=precision)
+
+
+@for_each(ordinary_steps.CASES + ordinary_steps.BF16_CASES)
+class OrdinaryCodeOnTwoWorkers(ChildTest):
+    def check(self, case):
+        self.assert_one_hash(case, precision="bf16" if case in ordinary_steps.BF16_CASES else "float32")
+
+
+@for_each(hidden_steps.CASES)
+class HiddenState(ChildTest):
+    checks_rows = True
+
+    def check(self, case):
+        self.assert_refused(case, case.named)
+
+    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self):
+        for case in hidden_steps.RARE_CASES:
+            with self.subTest(case.__name__), self.assertRaisesRegex(StepError, case.named):
+                Trial(case).train(20, audits=range(20))
+
+    def test_an_inexact_trial_may_write_to_its_weights(self):
+        Trial(hidden_steps.NormalisesWeights, is_exact=False).train(2)
+
+
+class Warnings(ChildTest):
+    def assert_warns(self, create, *words):
+        [warning] = Trial(create).probed["warnings"]
+        for word in words:
+            self.assertIn(word, warning)
+
+    def test_a_plain_step_gets_none(self):
+        self.assertEqual(Trial(ordinary_steps.Logs).probed["warnings"], [])
+
+    def test_synchronized_batch_norm(self):
+        class Step(Base):
+            def setup(self):
+                self.G.append(nn.SyncBatchNorm(4))
+
+        self.assert_warns(Step, "SyncBatchNorm", "G.3")
+        self.assertEqual(Trial(Step, shards=1).probed["warnings"], [])
+
+    def test_code_that_asks_for_a_process_group(self):
+        class Step(Base):
+            def loss(self, x, y, batch):
+                return super().loss(x, y, batch) * (2 if torch.distributed.is_initialized() else 1)
+
+        self.assert_warns(Step, "process group", "test_child.py:")
+
+    def test_a_returned_loss_beside_backward(self):
+        class Step(Base):
+            def loss(self, x, y, batch):
+                self.G(x).abs().mean().backward()
+                return {"main": super().loss(x, y, batch)}
+
+        self.assert_warns(Step, "backward()", "main")
+
+    def test_a_weight_without_a_gradient(self):
+        class Step(Base):
+            def setup(self):
+                self.G.unused = nn.Parameter(torch.ones(1))
+
+        self.assert_warns(Step, "G.unused")
+
+
+class Forms(ChildTest):
+    def test_a_wrong_form_is_refused(self):
+        def create(**members):
+            return type("Step", (Base,), members)
+
+        self.assert_refused(create(g=None), "no update")
+        self.assert_refused(create(loss=lambda *_: {"a": "text"}), "'a'", "str")
+        self.assert_refused(create(setup=lambda step: step.G.requires_grad_(False)), "'G'", "require gradients")
+        self.assert_refused(create(summed=("flags",)), "'flags'", "register_buffer")
+        self.assert_refused(create(create_optimizers=lambda step: optim.LBFGS(step.parameters())), "LBFGS", "closure")
+
+    def test_a_compiled_discriminator_trains(self):
+        class Step(Base):
+            def setup(self):
+                self.D = nn.Linear(4, 1)
+                self.judge = torch.compile(lambda y: self.D(y), backend="aot_eager")
+
+            def loss(self, x, y, batch):
+                return self.judge(self.G(x))
+
+            @divco.update("D")
+            def d(self, batch):
+                return self.judge(batch["y"].requires_grad_())
+
+        _, optimizer = Trial(Step).train(2, AUDITS).save()
+        self.assertIn("D.weight.exp_avg", optimizer)
+
+    def test_batches_are_contiguous_as_those_of_PyTorchs_loader_processes(self):
+        class Step(Base):
+            def load_data(self):
+                return [{"x": torch.rand(2, 2, 2).permute(2, 0, 1), "y": torch.ones(4)} for _ in range(8)]
+
+            def loss(self, x, y, batch):
+                return super().loss(x.view(-1, 8), y, batch)
+
+        Trial(Step).train(1)
+
+
+class RoundingAtRandom(optim.Optimizer):
+    """Keeps float32 copies of bf16 weights, and rounds at random, as optimizers for fine-tuning do."""
+
+    def __init__(self, weights):
+        super().__init__(weights, {"lr": 0.05})
+
+    @torch.no_grad()
+    def step(self):
+        for weight in self.param_groups[0]["params"]:
+            master = self.state[weight].setdefault("master", weight.float())
+            master.sub_(self.param_groups[0]["lr"] * weight.grad.float())
+            weight.copy_(master * (1 + 0.004 * torch.randn_like(master)))
+
+
+class OwnOptimizers(ChildTest):
+    def check(self, create_optimizers):
+        step = type("Step", (Base,), {"optimizers": {}, "create_optimizers": lambda step: create_optimizers(step.G)})
+        self.assert_as_in_pytorch(self.assert_one_hash(step, steps=6), step)
+
+    def test_optimizers_of_pytorch(self):
+        for kind in (optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam):
+            with self.subTest(kind.__name__):
+                self.check(lambda network, kind=kind: kind(network.parameters(), lr=0.01))
+
+    def test_two_optimizers_for_one_network(self):
+        def create(network):
+            matrices = [weight for weight in network.parameters() if weight.dim() == 2]
+            others = [weight for weight in network.parameters() if weight.dim() != 2]
+            return [optim.Muon(matrices), optim.AdamW(others)]
+
+        self.check(create)
+
+    def test_schedulers(self):
+        kinds = optim.lr_scheduler
+        schedulers = {
+            "milestones": lambda adam: kinds.MultiStepLR(adam, [1, 4]),
+            "one cycle": lambda adam: kinds.OneCycleLR(adam, 0.1, 10),
+            "function": lambda adam: kinds.LambdaLR(adam, lambda step: 1 / (1 + step)),
+            "sequence": lambda adam: kinds.SequentialLR(adam, [kinds.LinearLR(adam), kinds.StepLR(adam, 1)], [4]),
+        }
+        for name, create in schedulers.items():
+            with self.subTest(name):
+                self.check(lambda network, create=create: create(optim.Adam(network.parameters())))
+
+    def test_the_result_of_Lightnings_configure_optimizers(self):
+        def create(network, interval="step"):
+            adam = optim.Adam(network.parameters())
+            return [adam], [{"scheduler": optim.lr_scheduler.StepLR(adam, 2), "interval": interval, "name": "rate"}]
+
+        self.check(create)
+        by_epoch = type("Step", (Base,), {"create_optimizers": lambda step: create(step.G, "epoch")})
+        self.assert_refused(by_epoch, "interval", "'epoch'")
+
+    def test_float32_state_of_bf16_weights(self):
+        class Step(Base):
+            optimizers = {}
+
+            def setup(self):
+                self.G.bfloat16()
+
+            def create_optimizers(self):
+                return RoundingAtRandom(self.parameters())
+
+        self.assert_one_hash(Step, precision="bf16")
+
+
+if __name__ == "__main__":
+    unittest.main()
