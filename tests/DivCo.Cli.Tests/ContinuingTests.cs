@@ -24,7 +24,7 @@ public sealed class ContinuingTests
         var reused = Create("new", changed);
         reused.Status.Trials[0].Reused = new Reuse();
         Assert.Null(EarlierRun.Explain(reused, earlier));
-        Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec { Step = "vae.step" }), earlier));
+        Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec { Step = "vae.py:Step" }), earlier));
         Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec { Steps = 5000 }), earlier));
         Assert.Null(EarlierRun.Explain(Create("new", new TrialSpec(changed) { StartFrom = "old" }), earlier));
     }

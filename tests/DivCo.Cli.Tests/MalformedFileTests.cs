@@ -4,10 +4,12 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -19,7 +21,6 @@ using DivCo.Training.Data.Packs;
 using DivCo.Training.Export;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests;
@@ -212,32 +213,16 @@ public sealed class MalformedFileTests : IDisposable
 
     /// <inheritdoc cref="Network"/>
     [Fact]
-    public Task Step()
+    public Task Bundle_of_a_step()
     {
-        var valid = File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, "four-updates.step"));
-        using var zip = new ZipArchive(new MemoryStream(valid));
-        var entries = zip.Entries.ToDictionary(entry => entry.FullName, ReadEntry);
+        var options = ServerCommand.Resolve(new([new("AllowCode", "true")], new Dictionary<string, string?>()), false);
+        Assert.Null(SweepAdmission.FindStepError("train.py:Step", Write("intact", StepBundles.Create()), options));
         var mutations = FileMutations
-            .OfJsonFile(entries["step.json"], 200)
-            .Select(one => one with { Bytes = Zip(new(entries) { ["step.json"] = one.Bytes }) });
-        var trial = new TrialSpec
-        {
-            Step = At("own.step"),
-            BatchSize = 2,
-            Dataset = new() { Name = "modes" },
-        };
-        var config = TrainingConfig.Parse(SweepDefaults.Apply(new SweepSpec { Trial = trial }).Trial, path => path);
-        var data = DatasetCatalog.Open(config, Split.Train, null);
-        return Mutate("own.step", mutations.Concat(FileMutations.OfBytes(valid, 60)), name: "step", read: path =>
-            ExportedNetwork.Explain<string?>(StepFile.Field, path, () =>
-            {
-                using var task = StepTask.Open(config, data, ComputeDevice.Cpu);
-                InitialWeights.Draw(task.State, seed: 0);
-                var file = task.Tensors.File;
-                using var sampler = file.Description.Sample is null ? null : new StepSampler(file, config, task.Device);
-                NetworkOutline.Read(path);
-                return null;
-            })
+            .OfJsonFile(Encoding.UTF8.GetBytes(StepBundles.Description), 100)
+            .Select(one => one with { Bytes = StepBundles.Create(one.Bytes) })
+            .Concat(FileMutations.OfBytes(StepBundles.Create(), 300));
+        return Mutate("bundle", mutations, name: "train.py:Step", read: path =>
+            SweepAdmission.FindStepError("train.py:Step", path, options)
         );
     }
 

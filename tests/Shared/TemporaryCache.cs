@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 
 namespace DivCo.Tests;
 
-/// <summary>A cache folder for one run of a test program and the processes that it starts, so that no test uses the user's own cache.</summary>
+/// <summary>A cache folder for one run of a test program and the processes that it starts, so that no test uses the user's own cache, or their store of steps.</summary>
 internal static class TemporaryCache
 {
     private const string Variable = "DIVCO_CACHE";
@@ -20,6 +20,7 @@ internal static class TemporaryCache
 
         var folder = Path.Combine(Path.GetTempPath(), $"{Prefix}{Guid.NewGuid():N}");
         Environment.SetEnvironmentVariable(Variable, folder);
+        Environment.SetEnvironmentVariable("DIVCO_STEPS", Path.Combine(folder, "steps"));
         AppDomain.CurrentDomain.ProcessExit += (_, _) =>
         {
             if (Directory.Exists(folder))

@@ -123,7 +123,7 @@ class InProject(unittest.TestCase):
 
     def python(self, *arguments, folder=None, input=None, **variables):
         variables |= {
-            "XDG_DATA_HOME": str(self.root / "data"),
+            "DIVCO_STEPS": str(self.root / "steps"),
             "DIVCO_CACHE": str(self.root / "cache"),
             "PYTHONPATH": str(pathlib.Path(divco.__file__).resolve().parent.parent),
         }
@@ -145,7 +145,7 @@ class InProject(unittest.TestCase):
 
     def open(self, value, code):
         """Runs code in a new process, in another folder, with the variable `bundle`. Returns its variable `result`."""
-        file = self.root / f"data/divco/steps/{value.rpartition(':')[2]}.zip"
+        file = self.root / f"steps/{value.rpartition(':')[2]}.zip"
         start = (
             "import importlib, inspect, json, sys, torch\n"
             "from divco._child import bundle, errors\n"

@@ -15,7 +15,10 @@ internal static class StepStore
     /// <summary>A checkpoint's folder is this many levels below the results: SWEEP/trials/0/checkpoints/NAME.</summary>
     private const int MaxLevels = 5;
 
-    public static string Folder => Path.Combine(ServerSettings.UserData(), "steps");
+    public static string Folder =>
+        Environment.GetEnvironmentVariable("DIVCO_STEPS") is { Length: > 0 } chosen
+            ? Path.GetFullPath(chosen)
+            : Path.Combine(ServerSettings.UserData(), "steps");
 
     /// <summary>Returns the path of a trusted bundle. Null if the store doesn't have it.</summary>
     /// <param name="step">A value of <c>trial.step</c>.</param>

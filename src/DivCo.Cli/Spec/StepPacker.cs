@@ -166,6 +166,7 @@ internal static class StepPacker
             WorkingDirectory = folder,
         };
         start.Environment["PYTHONHASHSEED"] = "0";
+        start.Environment["DIVCO_STEPS"] = StepStore.Folder;
         try
         {
             var end = await ChildProcess.RunAsync(start, System.Text.Encoding.UTF8.GetBytes(request), cancel);

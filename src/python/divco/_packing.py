@@ -88,6 +88,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     Raises StepError if the step can't be packed, and any exception of its constructor or its data.
     """
     name = _name(request.step)
+    store = _Store()
     folder = os.getcwd()
     with _extended_path(request.step) as (module, attribute):
         path = _list_search_path()
@@ -121,7 +122,6 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     objects = (None if module else target, request.data)
     write = functools.partial(_write, description, contents, own, identity.code_files, objects)
 
-    store = _Store()
     sha256 = store.find(description["identity"]) or store.add(description["identity"], write)
     before = store.exchange_parts(_hash([name, folder, request.arguments]), parts)
     return Packed(f"{name}@sha256:{sha256}", _describe_changes(name, target, before, parts))
@@ -375,8 +375,8 @@ class _Store:
 
     def __init__(self) -> None:
         data = os.environ.get("XDG_DATA_HOME", "")
-        self._folder = pathlib.Path(data if os.path.isabs(data) else os.path.expanduser("~/.local/share"))
-        self._folder /= "divco/steps"
+        data = data if os.path.isabs(data) else os.path.expanduser("~/.local/share")
+        self._folder = pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
 
     def find(self, identity: str) -> str | None:
         """Returns the SHA-256 of the bundle with an identity. None if there is none, or if it's damaged."""
@@ -400,8 +400,7 @@ class _Store:
             return self._link(identity, sha256)
         except OSError as error:
             raise StepError(
-                f"can't keep the step in {self._folder}: {error}; "
-                "make room there, or set XDG_DATA_HOME to another folder"
+                f"can't keep the step in {self._folder}: {error}; make room there, or set DIVCO_STEPS to another folder"
             ) from error
 
     def exchange_parts(self, key: str, parts: Mapping[str, str]) -> dict[str, str] | None:

@@ -45,6 +45,16 @@ public sealed class PythonPackageTests
         await Run(scenario, "test_step_results.py", tests);
     }
 
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("Files")]
+    [InlineData("Notebooks")]
+    public async Task A_bundle_has_the_code_of_its_step_and_changes_with_it(string tests)
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_bundles.py", tests);
+    }
+
     [Fact]
     public async Task Each_field_that_can_name_a_file_is_tested_as_an_input()
     {

@@ -76,7 +76,7 @@ internal static class InitCommand
             var data = proposal.Guess.Scales is { } scales ? $"pairs whose sizes are {scales}" : "named tensors";
             throw new CommandException(
                 ExitCode.Usage,
-                $"{folder} has {data}, which need your own step; run '{Display.Program} run {Display.FormatPath(folder)} --set step=FILE'"
+                $"{folder} has {data}, which need your own step; run '{Display.Program} run {Display.FormatPath(folder)} --set step=FILE.py:CLASS'"
             );
         }
 
