@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Devices;
@@ -215,14 +214,13 @@ public sealed class MalformedFileTests : IDisposable
     [Fact]
     public Task Bundle_of_a_step()
     {
-        var options = ServerCommand.Resolve(new([new("AllowCode", "true")], new Dictionary<string, string?>()), false);
-        Assert.Null(SweepAdmission.FindStepError("train.py:Step", Write("intact", StepBundles.Create()), options));
+        Assert.Null(SweepAdmission.FindStepError("train.py:Step", Write("intact", StepBundles.Create())));
         var mutations = FileMutations
             .OfJsonFile(Encoding.UTF8.GetBytes(StepBundles.Description), 100)
             .Select(one => one with { Bytes = StepBundles.Create(one.Bytes) })
             .Concat(FileMutations.OfBytes(StepBundles.Create(), 300));
         return Mutate("bundle", mutations, name: "train.py:Step", read: path =>
-            SweepAdmission.FindStepError("train.py:Step", path, options)
+            SweepAdmission.FindStepError("train.py:Step", path)
         );
     }
 

@@ -43,7 +43,7 @@ public sealed class StepTrustTests : IDisposable
         File.WriteAllText(Path.Combine(_sweep.Root, "train.py"), $"open('{mark}', 'w')");
         File.WriteAllText(_sweep.SpecPath, WriteSweep(isPacked ? _step : "train.py:Step", "metric: {name: loss_g}"));
         var result = await Divco.RunAsync(command, _sweep.SpecPath);
-        Assert.Equal(ExitCode.Usage, result.Code);
+        Assert.Equal((int)ExitCode.Usage, result.Code);
         Assert.Mentions(result.Error, "trial.step", "train.py:Step", "--trust-code");
         Assert.False(File.Exists(mark));
     }

@@ -123,7 +123,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     write = functools.partial(_write, description, contents, own, identity.code_files, objects)
 
     sha256 = store.find(description["identity"]) or store.add(description["identity"], write)
-    before = store.exchange_parts(_hash([name, folder, request.arguments]), parts)
+    before = store.exchange_parts(_hash([name, folder, step is target, request.arguments]), parts)
     return Packed(f"{name}@sha256:{sha256}", _describe_changes(name, target, before, parts))
 
 
@@ -356,6 +356,8 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
                 original = parametrize.type_before_parametrizations(value)
                 arguments = (original, object, None)
                 return copyreg._reconstructor, arguments, vars(value), None, None, bundle.restore_parametrized
+            if isinstance(value, types.FunctionType) and _is_compiled_here(value):
+                raise pickle.PicklingError(f"torch.compile has wrapped {value.__qualname__}")
             return super().reducer_override(value)
 
     # torch.save keeps views of one storage together, and torch.load can move them to the CPU.
@@ -368,6 +370,11 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
             f"{name} or its data can't be sent to the workers: {error}. Create such an object in the step's "
             "constructor or in its method load_data, and give the step's class, or its file: step='train.py:Step'"
         ) from error
+
+
+def _is_compiled_here(function: types.FunctionType) -> bool:
+    """Returns True for a compiled function that no child can import."""
+    return "_torchdynamo_orig_callable" in vars(function) and function.__module__ == "__main__"
 
 
 class _Store:

@@ -102,14 +102,14 @@ internal sealed class SweepAdmission(
         }
     }
 
-    /// <summary>Returns why this server doesn't accept a step's bundle. Null if it does. Runs none of the bundle's code.</summary>
+    /// <summary>Returns why a file is no bundle of a step. Null if it is one. Runs none of the bundle's code.</summary>
     /// <param name="step">The step's name and hash.</param>
-    public static string? FindStepError(string step, string path, ServerOptions options)
+    public static string? FindStepError(string step, string path)
     {
         try
         {
             _ = StepBundle.Read(path);
-            return options.FindCodeRefusal(step);
+            return null;
         }
         catch (InvalidDataException e)
         {
@@ -123,7 +123,7 @@ internal sealed class SweepAdmission(
         foreach (var (field, value) in NetworkFields.ValuesIn(spec))
         {
             var path = options.NetworkFile(value);
-            if (StepFields.IsStepField(field) && FindStepError(value, path, options) is { } error)
+            if (StepFields.IsStepField(field) && FindStepError(value, path) is { } error)
             {
                 yield return new(field, error);
             }

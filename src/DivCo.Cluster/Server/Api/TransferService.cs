@@ -220,7 +220,7 @@ internal sealed class TransferService(
         if (StepBundle.IsBundle(path))
         {
             var step = UploadName.Join(Path.GetFileNameWithoutExtension(header.File), header.Sha256);
-            return SweepAdmission.FindStepError(step, path, options);
+            return options.FindCodeRefusal(step) ?? SweepAdmission.FindStepError(step, path);
         }
 
         var test = new NetworkTest(path, header.OnlyEvaluates ? NetworkUse.Evaluation : NetworkUse.Training);
