@@ -72,7 +72,10 @@ public static class SweepFields
             "Whether lower or higher values of the metric are better."
         )
         {
-            Default = new("the better direction for the metric") { OfSweep = spec => GoalOf(spec, spec.Metric) },
+            Default = new("the better direction for the metric")
+            {
+                OfSweep = spec => GoalOf(spec, spec.Metrics.FirstOrDefault() ?? spec.Metric),
+            },
         },
         new("limits.max_trials", new FieldRule.Range(1, SweepLimits.MaxTrials), "Maximum number of trials in a sweep.")
         {

@@ -26,7 +26,7 @@ internal static class PlanCommand
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var file = await NetworkCheck.RunAsync(source.Resolve(), devices: null, cancel);
+        var file = await NetworkCheck.RunAsync(source.Resolve().RequireTrust(), devices: null, cancel);
         var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
