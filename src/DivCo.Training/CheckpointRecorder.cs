@@ -3,7 +3,6 @@ using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training;
 
@@ -15,7 +14,6 @@ namespace DivCo.Training;
 internal sealed class CheckpointRecorder : IDisposable
 {
     private readonly TrainingRun _run;
-    private readonly TrainingState _state;
     private readonly Quorum _quorum;
     private readonly JobThread _writer = new("checkpoint writer");
     private readonly CancellationTokenSource _leaving = new();
@@ -26,11 +24,10 @@ internal sealed class CheckpointRecorder : IDisposable
     public CheckpointRecorder(TrainingRun run)
     {
         _run = run;
-        _state = run.Replica.State;
         _quorum = run.Communicator.Quorum;
         _device = new(TrainingTelemetry.Device, _quorum.Members[run.Communicator.Rank]);
         _trace = Activity.Current is { Recorded: true } current ? current.Context : default;
-        _networks = _writer.Enqueue(() => run.Replica.Outlines);
+        _networks = _writer.Enqueue(run.Replica.ListOutlines);
         _writer.Enqueue(run.Checkpoints.RemoveUnfinished);
     }
 
@@ -46,8 +43,7 @@ internal sealed class CheckpointRecorder : IDisposable
     {
         var start = Stopwatch.GetTimestamp();
         Flush(abort);
-        var copy = new StateCopy(_state);
-        copy.CopyFrom(_state);
+        var copy = _run.Replica.Copy();
         var waited = Stopwatch.GetElapsedTime(start);
         Waited += waited;
         TrainingTelemetry.CheckpointWaits.Record(waited.TotalSeconds, _device);
@@ -70,7 +66,7 @@ internal sealed class CheckpointRecorder : IDisposable
         _leaving.Dispose();
     }
 
-    private WrittenCheckpoint Write(StateCopy copy, IReadOnlyDictionary<string, double> metrics)
+    private WrittenCheckpoint Write(ICheckpointContent copy, IReadOnlyDictionary<string, double> metrics)
     {
         var start = Stopwatch.GetTimestamp();
         using var span =
@@ -85,23 +81,21 @@ internal sealed class CheckpointRecorder : IDisposable
                 _quorum.TrialId,
                 _run.TrialHash,
                 _quorum.Epoch,
-                _run.Replica.Device.HardwareClass,
+                _run.Replica.HardwareClass,
                 metrics,
                 _run.Trial,
-                _run.Replica.Dataset.Sha256,
+                _run.Replica.Dataset?.Sha256,
                 (_run.Replica.Dataset as LabelledImages)?.ClassNames,
                 _run.Replica.IsInexact,
-                _networks.GetAwaiter().GetResult(),
-                _run.Replica.Dataset.Preparation
+                _networks.GetAwaiter().GetResult().Concat(copy.Files).ToDictionary(),
+                _run.Replica.Dataset?.Preparation
             )
             {
-                PixelsSha256 = _run.Replica.Dataset.PixelsSha256,
+                PixelsSha256 = _run.Replica.Dataset?.PixelsSha256,
                 LabelVectors = (_run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
             };
-            TorchRuntime.EnterThread();
-            var (weights, moments) = copy.Canonical;
             var written = _run.Output.WriteWithRetry(
-                () => _run.Checkpoints.Write(copy.Step, weights.Write, moments.Write, facts),
+                () => _run.Checkpoints.Write(copy.Step, copy.WriteWeights, copy.WriteOptimizer, facts),
                 _leaving.Token
             );
             TrainingTelemetry.CheckpointWrites.Record(Stopwatch.GetElapsedTime(start).TotalSeconds, _device);

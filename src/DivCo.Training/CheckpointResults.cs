@@ -1,11 +1,6 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
-using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 using Figures = (
     System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
@@ -23,12 +18,9 @@ namespace DivCo.Training;
 /// </remarks>
 internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 {
-    /// <summary>Number of unfinished jobs above which the training waits, so that checkpoints don't pile up on disk.</summary>
-    public const int Backlog = 2;
-
     private readonly JobThread _thread = new("checkpoint results");
     private readonly CancellationTokenSource _leaving = new();
-    private GanSamples? _ganSamples;
+    private ICheckpointSamples? _samples;
 
     /// <summary>Total time that the training thread has spent in <see cref="Wait"/>.</summary>
     public TimeSpan Waited { get; private set; }
@@ -75,7 +67,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     {
         Cancel();
         _thread.Dispose();
-        _ganSamples?.Dispose();
+        _samples?.Dispose();
         _leaving.Dispose();
     }
 
@@ -104,8 +96,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
             try
             {
-                TorchRuntime.EnterThread();
-                checkpoint = Write(() => run.Replica.Device.ComputeExactly(() => add(checkpoint)));
+                checkpoint = Write(() => run.Replica.ComputeResult(() => add(checkpoint)));
             }
             catch (CheckpointException e) when (e.Fault is CheckpointFault.Missing or CheckpointFault.Damaged)
             {
@@ -131,7 +122,8 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
         var test = run.GetHeldOut(_leaving.Token);
-        var (png, metrics) = ComputeSamples(checkpoint, test);
+        _samples ??= run.Replica.OpenSamples(run, test, _leaving.Token);
+        var (png, metrics) = _samples.Compute(checkpoint);
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
@@ -139,38 +131,11 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         });
     }
 
-    /// <summary>Computes the picture and the sample metrics. The checkpoint's weights take up the device's memory only during this call.</summary>
-    private (byte[] Png, Dictionary<string, double> Metrics) ComputeSamples(WrittenCheckpoint checkpoint, Dataset? test)
-    {
-        if (run.Replica.State.Task is not StepTask task)
-        {
-            _ganSamples ??= new GanSamples(run, (GanTask)run.Replica.State.Task, test, _leaving.Token);
-            return _ganSamples.Compute(checkpoint);
-        }
-
-        using var step = new TrainedStep(
-            task.Tensors.File,
-            task.Config,
-            checkpoint.Path,
-            checkpoint.Manifest,
-            task.Device
-        );
-        var heldOut = new StepRows(test ?? task.Dataset);
-        var metrics = StepEvaluation.Compute(
-            step,
-            new StepRows(task.Dataset),
-            heldOut,
-            new BatchRunner(1, _leaving.Token)
-        );
-        var draws = step.IsRandom ? StepPicture.MostDraws : 1;
-        return (step.Draw(heldOut.ChooseShown().Select(heldOut.Get), step.Outputs, draws, _leaving.Token), metrics);
-    }
-
     /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>
     private WrittenCheckpoint Write(Func<WrittenCheckpoint> write)
     {
         _leaving.Token.ThrowIfCancellationRequested();
-        run.Replica.Device.ThrowIfRunShort();
+        run.Replica.ThrowIfUnreliable();
         return run.Output.WriteWithRetry(WriteIfOwn, _leaving.Token);
 
         WrittenCheckpoint WriteIfOwn()

@@ -10,9 +10,9 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The picture and the sample metrics of the checkpoints of DivCo's own step.</summary>
-internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : IDisposable
+internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : ICheckpointSamples
 {
-    private readonly GanJudge _judge = new(run.Replica.Dataset, heldOut, abort);
+    private readonly GanJudge _judge = new(task.Dataset, heldOut, abort);
 
     public (byte[] Png, Dictionary<string, double> Metrics) Compute(WrittenCheckpoint checkpoint)
     {
@@ -23,7 +23,7 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut
             [MetricNames.Diversity] = Diversity.Compute(images, rows, FixedSamples.PerCondition),
             [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows, FixedSamples.PerCondition),
         };
-        return (SamplePicture.EncodePng(run.Replica.Dataset, task.PictureConditions, images), metrics);
+        return (SamplePicture.EncodePng(task.Dataset, task.PictureConditions, images), metrics);
     }
 
     public void Dispose() => _judge.Dispose();
@@ -36,7 +36,7 @@ internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut
         {
             weights.AddRange(task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
             CheckpointResults.Load(checkpoint, weights);
-            var images = (run.Evaluation?.Test ?? run.Replica.Dataset) as ConditionedImages;
+            var images = (run.Evaluation?.Test ?? task.Dataset) as ConditionedImages;
             var judged = _judge.Judge(task, weights, seed: 0).Metrics;
             var own = OwnMetrics.Compute(run.Replica.Config, task, weights, images, abort);
             return (

@@ -24,7 +24,7 @@ internal sealed record LatestLosses(
     public const int MinBytes = SHA256.HashSizeInBytes;
 
     /// <summary>Maximum size of the encoding. It limits the memory that a receiver allocates if the length arrives damaged.</summary>
-    public const int MaxBytes = 1 << 20;
+    public const int MaxBytes = 8 << 20;
 
     private static readonly JsonSerializerOptions _options = new()
     {

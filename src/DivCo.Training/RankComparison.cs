@@ -18,34 +18,34 @@ internal static class RankComparison
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
     public static void Check(TrainingRun run, bool comparesStates)
     {
-        var state = run.Replica.State;
+        var replica = run.Replica;
         var members = run.Communicator.Quorum.Members;
         var findings = members.Count == 1 ? [] : Gather(run, comparesStates);
         var diverged = members.Zip(findings).Where(rank => !rank.Second.IsFinite).Select(rank => rank.First).ToList();
         if (diverged.Count > 0 && diverged.Count < members.Count)
         {
             throw new DivergedException(
-                $"a loss became NaN or infinite at step {state.Step} on {string.Join(", ", diverged)}, but not on the other workers: "
+                $"a loss became NaN or infinite at step {replica.Step} on {string.Join(", ", diverged)}, but not on the other workers: "
                     + "a device computes or copies wrongly; test the devices with 'divco verify', and resume the trial on others"
             );
         }
 
-        DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config);
+        DivergedException.ThrowIfAny(replica.Step, replica.Losses, replica.Config);
         if (findings.DistinctBy(finding => finding.Sha256).Count() > 1)
         {
             throw new DifferentStatesException(
-                $"the workers have different weights after step {state.Step}, so its checkpoint isn't saved"
+                $"the workers have different weights after step {replica.Step}, so its checkpoint isn't saved"
             );
         }
     }
 
     private static List<Finding> Gather(TrainingRun run, bool comparesStates)
     {
-        var state = run.Replica.State;
-        var isFinite = state.Losses.Values.All(double.IsFinite);
-        var sha256 = comparesStates ? run.Replica.Sha256() : "";
+        var replica = run.Replica;
+        var isFinite = replica.Losses.Values.All(double.IsFinite);
+        var sha256 = comparesStates && replica.PromisesEqualBits ? replica.Sha256() : "";
         byte[] own = [Convert.ToByte(isFinite), .. Convert.FromHexString(sha256)];
-        var records = run.Communicator.GatherRecords(new Operation(state.Updates - 1, Bucket), own, _ => own.Length);
+        var records = run.Communicator.GatherRecords(new Operation(replica.Updates - 1, Bucket), own, _ => own.Length);
         return [.. records.Select(record => new Finding(record[0] != 0, Convert.ToHexString(record.AsSpan(1))))];
     }
 

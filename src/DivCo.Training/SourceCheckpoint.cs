@@ -4,15 +4,15 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training;
 
 /// <summary>
-/// Another trial's checkpoint from which a trial starts. The trial takes each tensor that has the same name and shape, with Adam's moments and the
+/// Another trial's checkpoint from which a trial starts. The trial takes each tensor that has the same name and shape, with its optimizer's state and its
 /// running average. Of a tensor with a row for each class, it takes the rows of the classes that both trials have. Everything else starts as in a
 /// new trial. Values are only copied, so all devices get the same state.
 /// </summary>
@@ -23,16 +23,16 @@ public sealed class SourceCheckpoint
     private readonly string _folder;
     private readonly CheckpointManifest _manifest;
     private readonly TrainingConfig _config;
-    private readonly Dataset _dataset;
+    private readonly Dataset? _dataset;
     private readonly List<string> _oldClasses;
     private readonly IReadOnlyList<string> _classes;
-    private readonly Dictionary<string, TensorRecord> _weights;
+    private readonly Dictionary<string, IReadOnlyList<long>> _shapes;
 
     /// <param name="origin">The new trial's <c>origin</c>, which the checkpoint must match.</param>
     /// <param name="config">Settings of the new trial.</param>
-    /// <param name="dataset">Training images of the new trial.</param>
+    /// <param name="dataset">Training images of the new trial. Null if its step has its own Dataset.</param>
     /// <exception cref="CheckpointException">The checkpoint is missing, damaged or another one.</exception>
-    public SourceCheckpoint(string folder, string origin, TrainingConfig config, Dataset dataset)
+    public SourceCheckpoint(string folder, string origin, TrainingConfig config, Dataset? dataset)
     {
         _folder = folder;
         _config = config;
@@ -45,7 +45,9 @@ public sealed class SourceCheckpoint
 
         _oldClasses = [.. _manifest.ClassNames ?? []];
         _classes = (dataset as LabelledImages)?.ClassNames ?? [];
-        _weights = Read(CheckpointReader.WeightsFile);
+        _shapes = CheckpointReader
+            .ListTensors(folder, CheckpointReader.WeightsFile)
+            .ToDictionary(tensor => tensor.Name, tensor => tensor.Shape);
     }
 
     /// <summary>Returns the value of <c>origin</c> for a checkpoint. It covers the names of the classes, because they decide which rows are taken.</summary>
@@ -56,27 +58,40 @@ public sealed class SourceCheckpoint
         return manifest.ClassNames is null ? origin : $"{origin}-{Convert.ToHexStringLower(names, 0, 8)}";
     }
 
-    /// <summary>Tells users which tensors the trial would take.</summary>
+    /// <summary>Tells users which tensors a trial of a built-in task would take. For a step, see <see cref="Replica.StartFrom"/>.</summary>
     /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
     public string Describe()
     {
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        var config = _config.Step is null ? _config.WithoutTraining() : _config; // a step is saved for one size of its shards
-        using var task = TaskCatalog.CreateAny(config, _dataset, ComputeDevice.Cpu);
-        return Describe(task);
+        using var task = TaskCatalog.CreateAny(_config.WithoutTraining(), _dataset!, ComputeDevice.Cpu);
+        return Describe(ListTensors(task));
     }
 
     /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
     /// <inheritdoc cref="Describe()" path="/exception"/>
     internal string CopyTo(TrainingState state)
     {
-        var description = Describe(state.Task);
-        Copy(_weights, state.Weights);
+        var description = Describe(ListTensors(state.Task));
+        Copy(Read(CheckpointReader.WeightsFile), state.Weights);
         Copy(Read(CheckpointReader.OptimizerFile), state.Moments);
         state.SetProgress((long)_manifest.Step * state.Task.UpdatesPerStep, new Dictionary<string, double>());
         return description;
     }
+
+    /// <inheritdoc cref="CopyTo(TrainingState)"/>
+    internal string CopyTo(PythonState state)
+    {
+        var all = state.ListTensors().ToList();
+        var description = Describe(all);
+        var taken = all.Where(IsTaken).ToDictionary(tensor => tensor.Name, FindClassRows);
+        using var files = StateFiles.Read(_folder, _manifest);
+        state.StartFrom(files, _manifest.Step, taken);
+        return description;
+    }
+
+    private static List<TensorShape> ListTensors(TrainingTask task) =>
+        [.. task.State.SelectMany(tensors => tensors.Layout.Tensors).Select(one => new TensorShape(one.Name, one.Shape))];
 
     private Dictionary<string, TensorRecord> Read(string file) =>
         CheckpointReader.ReadTensors(_folder, file, _manifest).ToDictionary(tensor => tensor.Name);
@@ -89,14 +104,15 @@ public sealed class SourceCheckpoint
             {
                 // A new running average starts at the weights.
                 var old = stored.GetValueOrDefault(tensor.Name + suffix) ?? stored.GetValueOrDefault(tensor.Name);
-                if (old is not null && FindClassAxis(tensor, old) is { } axis)
+                var shape = new TensorShape(tensor.Name, tensor.Shape);
+                if (old is not null && FindClassRows(shape) is { } rows)
                 {
                     var values = new float[tensor.Length];
                     tensors.Read(offset, values);
-                    CopyRows(old, values, tensor.Shape, axis);
+                    CopyRows(old, values, tensor.Shape, rows);
                     tensors.Write(offset, values);
                 }
-                else if (old is not null && IsTakenWhole(tensor, old))
+                else if (old is not null && IsTaken(shape))
                 {
                     tensors.Write(offset, old.Values.Span);
                 }
@@ -104,18 +120,14 @@ public sealed class SourceCheckpoint
         }
     }
 
-    /// <summary>Copies the rows that come before those of the classes, and the rows of the classes that both trials have.</summary>
-    private void CopyRows(TensorRecord old, Span<float> values, long[] shape, int axis)
+    private static void CopyRows(TensorRecord old, Span<float> values, long[] shape, ClassRows taken)
     {
-        var rows = (int)shape[axis];
-        var oldRows = (int)old.Shape[axis];
-        var shared = rows - _classes.Count;
-        var length = (int)shape[(axis + 1)..].Aggregate(1L, (a, b) => a * b);
-        for (var row = 0; row < rows; row++)
+        var rows = (int)shape[taken.Axis];
+        var oldRows = (int)old.Shape[taken.Axis];
+        var length = (int)shape[(taken.Axis + 1)..].Aggregate(1L, (a, b) => a * b);
+        foreach (var (row, oldRow) in taken.Rows)
         {
-            var oldClass = row < shared ? 0 : _oldClasses.IndexOf(_classes[row - shared]);
-            var oldRow = Math.Min(row, shared) + oldClass;
-            for (var block = 0; oldClass >= 0 && block < values.Length / length / rows; block++)
+            for (var block = 0; block < values.Length / length / rows; block++)
             {
                 old.Values.Span.Slice(((block * oldRows) + oldRow) * length, length)
                     .CopyTo(values[(((block * rows) + row) * length)..]);
@@ -123,13 +135,35 @@ public sealed class SourceCheckpoint
         }
     }
 
-    private bool IsTakenWhole(TensorSpec tensor, TensorRecord old) =>
-        tensor.Shape.SequenceEqual(old.Shape)
+    /// <summary>
+    /// Returns the rows that come before those of the classes, and the rows of the classes that both trials have. Null unless the checkpoint has the
+    /// tensor, with rows for other classes.
+    /// </summary>
+    private ClassRows? FindClassRows(TensorShape tensor)
+    {
+        if (!_shapes.TryGetValue(tensor.Name, out var old) || FindClassAxis(tensor, old) is not { } axis)
+        {
+            return null;
+        }
+
+        var shared = (int)tensor.Shape[axis] - _classes.Count;
+        var kept =
+            from name in _classes.Index()
+            let oldClass = _oldClasses.IndexOf(name.Item)
+            where oldClass >= 0
+            select new TakenRow(shared + name.Index, shared + oldClass);
+        return new(axis, [.. Enumerable.Range(0, shared).Select(row => new TakenRow(row, row)), .. kept]);
+    }
+
+    private bool IsTaken(TensorShape tensor) => FindClassRows(tensor) is not null || IsTakenWhole(tensor);
+
+    private bool IsTakenWhole(TensorShape tensor) =>
+        _shapes.GetValueOrDefault(tensor.Name)?.SequenceEqual(tensor.Shape) == true
         && !IsPretrained(tensor)
         && (_classes.SequenceEqual(_oldClasses) || FindBuiltInClassAxis(tensor) is null);
 
     /// <summary>Returns the axis of a built-in network's tensor whose last rows belong to the classes. Null for other tensors.</summary>
-    private int? FindBuiltInClassAxis(TensorSpec tensor) =>
+    private int? FindBuiltInClassAxis(TensorShape tensor) =>
         tensor.Name switch
         {
             _ when _config.Step is not null => null,
@@ -141,14 +175,14 @@ public sealed class SourceCheckpoint
         };
 
     /// <summary>Returns true for the tensors of <c>model.encoder</c>. No trial trains them, so they always come from the trial's own file.</summary>
-    private bool IsPretrained(TensorSpec tensor) =>
+    private bool IsPretrained(TensorShape tensor) =>
         _config.Model.Encoder is not null && tensor.Name.StartsWith("encoder.", StringComparison.Ordinal);
 
     /// <summary>
     /// Returns the axis whose last rows belong to the classes. Null if there is none, or the classes are the same. An exported network shows such
     /// an axis only if the number of classes changes.
     /// </summary>
-    private int? FindClassAxis(TensorSpec tensor, TensorRecord old)
+    private int? FindClassAxis(TensorShape tensor, IReadOnlyList<long> old)
     {
         var added = _classes.Count - _oldClasses.Count;
         var shape = tensor.Shape;
@@ -165,30 +199,24 @@ public sealed class SourceCheckpoint
         return candidates
             .Where(axis =>
                 shape[axis] >= _classes.Count
-                && old.Shape.SequenceEqual(shape.Select((size, i) => i == axis ? size - added : size))
+                && old.SequenceEqual(shape.Select((size, i) => i == axis ? size - added : size))
             )
             .Select(axis => (int?)axis)
             .FirstOrDefault();
     }
 
-    /// <summary>Returns the checkpoint's tensors that are constants in a user's step. They aren't part of the trial's state, so it can't take them.</summary>
-    private IEnumerable<string> ListFrozen(TrainingTask task) =>
-        from tensor in (task as StepTask)?.Tensors.File.Description.Tensors ?? []
-        where tensor.Role == TensorRole.Constant && _weights.ContainsKey(tensor.Name)
-        select tensor.Name;
-
-    private string Describe(TrainingTask task)
+    private string Describe(List<TensorShape> tensors)
     {
-        var all = task.State.SelectMany(tensors => tensors.Layout.Tensors).Where(one => !IsPretrained(one)).ToList();
-        var known = all.FindAll(one => _weights.ContainsKey(one.Name));
-        var byClass = known.FindAll(one => FindClassAxis(one, _weights[one.Name]) is not null);
-        var taken = byClass.Union(known.Where(one => IsTakenWhole(one, _weights[one.Name]))).ToList();
+        // The frozen tensors of a step always come from its code, unless the checkpoint has them.
+        var all = tensors.FindAll(one => !IsPretrained(one) && (one.IsTrained || _shapes.ContainsKey(one.Name)));
+        var byClass = all.FindAll(one => FindClassRows(one) is not null);
+        var taken = all.FindAll(IsTaken);
         var source = $"{_manifest.TrialId} at step {_manifest.Step}";
         if (!taken.Exists(one => one.Shape.Length > 1))
         {
             var advice = _config.Step is null
                 ? "keep its task and its settings below model, such as model.width"
-                : "keep their names and sizes. To give weights to a frozen network, call load_into before you save the step";
+                : "keep their names and sizes";
             throw new TrainingConfigException(
                 $"{StartFields.Field}: no layer of {source} fits this trial's networks; {advice}."
             );
@@ -196,10 +224,10 @@ public sealed class SourceCheckpoint
 
         List<string> parts = [$"starts from {source}, and takes {taken.Count} of {all.Count} tensors"];
         Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)));
-        Compare("generated images", _manifest.Format, _dataset.Preparation?.Format);
-        Compare("inputs", _manifest.InputFormat, _dataset.Preparation?.InputFormat);
+        Compare("generated images", _manifest.Format, _dataset?.Preparation?.Format);
+        Compare("inputs", _manifest.InputFormat, _dataset?.Preparation?.InputFormat);
         Add("tensors that start anew", all.Except(taken).Select(one => one.Name));
-        Add("tensors that this step keeps frozen, with the values in its own file", ListFrozen(task));
+        Add("tensors that it takes, but doesn't train", taken.Where(one => !one.IsTrained).Select(one => one.Name));
         Add("tensors with rows for the classes", byClass.Select(one => one.Name));
         if (byClass.Count > 0)
         {
@@ -218,7 +246,7 @@ public sealed class SourceCheckpoint
 
         return string.Join("; ", parts);
 
-        static IEnumerable<string> NetworksOf(List<TensorSpec> tensors) =>
+        static IEnumerable<string> NetworksOf(List<TensorShape> tensors) =>
             tensors.Where(one => one.Shape.Length > 1).Select(one => one.Name.Split('.')[0]);
 
         void Compare(string images, PixelFormat? before, PixelFormat? now)

@@ -6,7 +6,7 @@ namespace DivCo.Training;
 /// <summary>
 /// A copy of the training state in host memory, even if the trial trains on a GPU. Any thread can read the copy while the training continues.
 /// </summary>
-internal sealed class StateCopy : IDisposable
+internal sealed class StateCopy : ICheckpointContent
 {
     /// <summary>Size from which on a copy's memory goes back to the system. For smaller copies, that would cost more time than it's worth.</summary>
     private const long LargeBytes = 64 << 20;
@@ -30,6 +30,13 @@ internal sealed class StateCopy : IDisposable
 
     /// <summary>Number of completed steps in the copied state.</summary>
     public int Step { get; private set; }
+
+    public IReadOnlyDictionary<string, ReadOnlyMemory<byte>> Files { get; } =
+        new Dictionary<string, ReadOnlyMemory<byte>>();
+
+    public void WriteWeights(Stream destination) => Write(Canonical.Weights, destination);
+
+    public void WriteOptimizer(Stream destination) => Write(Canonical.Moments, destination);
 
     /// <summary>Copies the current state of the trial for which this object was created. Waits until the device has computed it.</summary>
     /// <exception cref="InvalidOperationException">The state is in the middle of a step.</exception>
@@ -65,5 +72,11 @@ internal sealed class StateCopy : IDisposable
         {
             TorchRuntime.ReleaseMemory();
         }
+    }
+
+    private static void Write(CanonicalFile file, Stream destination)
+    {
+        TorchRuntime.EnterThread();
+        file.Write(destination);
     }
 }

@@ -7,15 +7,16 @@ using TorchSharp;
 namespace DivCo.Training;
 
 /// <summary>
-/// Runs the steps of one rank. Each update is computed from the shards of all ranks, and then applied to the state. A GPU can replay a step as CUDA
+/// Runs the steps of a built-in task on one rank. Each update is computed from the shards of all ranks, and then applied to the state. A GPU can replay a step as CUDA
 /// graphs instead, with the same bits.
 /// </summary>
-internal sealed class StepRunner(TrainingState state, Communicator communicator, ActivationMemory memory) : IDisposable
+internal sealed class StepRunner(TrainingState state, Communicator communicator, ActivationMemory memory) : IStepRunner
 {
     private readonly UpdateRunner _updates = new(state.Task, communicator, memory);
     private StepGraphs? _graphs;
 
-    /// <inheritdoc cref="UpdateRunner.HiddenExchange"/>
+    public TimeSpan DataWait => state.Task.Inputs.Waited;
+
     public TimeSpan HiddenExchange => _updates.HiddenExchange;
 
     private ComputeDevice Device => state.Task.Device;
@@ -25,10 +26,7 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
     public void UseGraphs(int steps, Action<string?> tested) =>
         _graphs = Device.Gpu is null ? null : new StepGraphs(state, LaunchStep, steps, tested);
 
-    /// <summary>Runs one step, or the rest of an interrupted one.</summary>
-    /// <param name="stopRequested">Returns true if all ranks should stop after this step. Called only on rank 0.</param>
-    /// <returns>True if rank 0 has asked all ranks to stop.</returns>
-    /// <exception cref="PeerLostException">Another rank is lost. The state is that after its last complete update.</exception>
+    /// <inheritdoc/>
     /// <exception cref="MemoryShortageException">
     /// The GPU has run short of memory. The state is that after its last complete update, and nothing that was computed since has left this rank.
     /// </exception>

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using DivCo.Training.Tasks;
 
 namespace DivCo.Training;
 
@@ -17,7 +16,7 @@ internal sealed class StepTelemetry : IDisposable
     private static readonly KeyValuePair<string, object?> _wait = new("divco.phase", "wait");
 
     private readonly TrainingRun _run;
-    private readonly TrainingTask _task;
+    private readonly Func<TimeSpan> _dataWait;
     private readonly Func<TimeSpan> _hiddenExchange;
     private readonly Func<TimeSpan> _checkpointWait;
     private readonly KeyValuePair<string, object?> _device;
@@ -29,13 +28,13 @@ internal sealed class StepTelemetry : IDisposable
 
     public StepTelemetry(
         TrainingRun run,
-        TrainingTask task,
+        Func<TimeSpan> dataWait,
         Func<TimeSpan> hiddenExchange,
         Func<TimeSpan> checkpointWait
     )
     {
         _run = run;
-        _task = task;
+        _dataWait = dataWait;
         _hiddenExchange = hiddenExchange;
         _checkpointWait = checkpointWait;
         _first = run.Replica.Step;
@@ -123,7 +122,7 @@ internal sealed class StepTelemetry : IDisposable
         {
             var exchange = _run.Communicator.Time;
             return new StepTimes(
-                _task.Inputs.Waited,
+                _dataWait(),
                 exchange.Whole - exchange.Waited,
                 exchange.Waited + _run.Output.Waited + _checkpointWait(),
                 _hiddenExchange()

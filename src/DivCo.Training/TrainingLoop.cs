@@ -28,6 +28,7 @@ public static class TrainingLoop
     /// <exception cref="DivergedException">A loss of any rank is no longer finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="MemoryShortageException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
+    /// <exception cref="Python.StepException">The child of a user's step has failed, or an audit has.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.
@@ -63,19 +64,18 @@ public static class TrainingLoop
     /// <exception cref="CheckpointException">The checkpoint can't be written. The write isn't retried.</exception>
     public static WrittenCheckpoint SaveAlone(TrainingRun run)
     {
-        TorchRuntime.EnterThread();
-        var state = run.Replica.State;
-        if (state.Next != 0)
+        var replica = run.Replica;
+        if (!replica.IsBetweenSteps)
         {
-            using var steps = new StepRunner(state, run.Communicator, run.ActivationMemory);
+            using var steps = replica.OpenSteps(run with { UsesGraphs = false });
             steps.Run(run.StopRequested, CancellationToken.None);
         }
 
-        DivergedException.ThrowIfAny(state.Step, state.Losses, run.Replica.Config);
+        DivergedException.ThrowIfAny(replica.Step, replica.Losses, replica.Config);
         Task<WrittenCheckpoint?> saved;
         using (var recorder = new CheckpointRecorder(run))
         {
-            saved = recorder.Save(state.Losses, CancellationToken.None);
+            saved = recorder.Save(replica.Losses, CancellationToken.None);
         }
 
         return saved.GetAwaiter().GetResult()!;
@@ -88,24 +88,13 @@ public static class TrainingLoop
         CancellationToken abort
     )
     {
-        TorchRuntime.EnterThread();
-        var config = run.Replica.Config;
-        var state = run.Replica.State;
-        var communicator = run.Communicator;
-        using var steps = new StepRunner(state, communicator, run.ActivationMemory);
-        if (run.UsesGraphs)
-        {
-            steps.UseGraphs(config.Steps, run.GraphTested);
-        }
-
-        var isFirst = communicator.Rank == 0;
-        var evaluation = run.Replica.Device.ComputeExactly(() =>
-            run.Evaluation is { } wanted
-                ? new ShardedEvaluation(run.Replica.OpenEvaluation(wanted), state, communicator, results)
-                : null
-        );
-        using var telemetry = new StepTelemetry(run, state.Task, () => steps.HiddenExchange, Waited);
-        var metrics = new ReportedMetrics(config.BatchSize, () => state.Losses);
+        var replica = run.Replica;
+        var config = replica.Config;
+        var isFirst = run.Communicator.Rank == 0;
+        using var steps = replica.OpenSteps(run);
+        var evaluation = replica.OpenEvaluation(run, results);
+        using var telemetry = new StepTelemetry(run, () => steps.DataWait, () => steps.HiddenExchange, Waited);
+        var metrics = new ReportedMetrics(config.BatchSize, () => replica.Losses);
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
         if (isFirst)
@@ -113,9 +102,9 @@ public static class TrainingLoop
             CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
         }
 
-        while (state.Step < end && !stop)
+        while (replica.Step < end && !stop)
         {
-            telemetry.BeginStep(state.Step);
+            telemetry.BeginStep(replica.Step);
 
             // Don't train steps whose results couldn't be saved. The other ranks wait for rank 0.
             if (isFirst)
@@ -126,23 +115,28 @@ public static class TrainingLoop
             metrics.BeginStep();
             stop = steps.Run(run.StopRequested, abort);
 
-            var last = stop || state.Step == end;
-            var isCheckpoint = last || state.Step % config.CheckpointEvery == 0;
-            var isReport = last || state.Step % config.ReportEvery == 0;
+            var last = stop || replica.Step == end;
+            var isCheckpoint = last || replica.Step % config.CheckpointEvery == 0;
+            var isReport = last || replica.Step % config.ReportEvery == 0;
             metrics.EndStep(isRead: isCheckpoint || isReport || evaluation?.IsRunning == true);
 
             // Report a divergence before it ends the trial, so that the trial's last report shows which loss became NaN.
-            var hasDiverged = isCheckpoint && state.Losses.Values.Any(loss => !double.IsFinite(loss));
+            var hasDiverged = isCheckpoint && replica.Losses.Values.Any(loss => !double.IsFinite(loss));
             if (isReport || hasDiverged)
             {
-                var report = new StepReport(state.Step, metrics.Latest);
-                run.Replica.AddReport(report);
+                var report = new StepReport(replica.Step, metrics.Latest);
+                replica.AddReport(report);
                 metrics.RestartPace();
                 if (isFirst)
                 {
                     run.Report(report);
                     telemetry.Report(report);
                 }
+            }
+
+            if (isCheckpoint && !hasDiverged)
+            {
+                replica.Audit(abort);
             }
 
             if (isCheckpoint || isReport)
@@ -157,12 +151,12 @@ public static class TrainingLoop
                 var saved = recorder?.Save(metrics.Latest, abort);
                 evaluation?.Finish(abort);
                 var sampled = results?.AddSamples(saved!);
-                if (evaluation?.IsDue(state.Step, last) ?? false)
+                if (evaluation?.IsDue(replica.Step, last) ?? false)
                 {
                     evaluation.Begin(sampled, abort);
                 }
 
-                results?.Wait(CheckpointResults.Backlog, abort);
+                results?.Wait(replica.ResultsBacklog, abort);
             }
 
             // Continue a running evaluation with a limited amount of work. After the last step, finish it.
@@ -180,7 +174,7 @@ public static class TrainingLoop
         recorder?.Flush(abort);
         results?.Wait(unfinished: 0, abort);
         var flushed = isFirst ? Stopwatch.GetElapsedTime(flushing) : TimeSpan.Zero;
-        return new TrainingOutcome(state.Step, Stopped: state.Step < config.Steps)
+        return new TrainingOutcome(replica.Step, Stopped: replica.Step < config.Steps)
         {
             CheckpointWait = waited + flushed,
             CheckpointFlush = flushed,
@@ -203,19 +197,19 @@ public static class TrainingLoop
         CancellationToken abort
     )
     {
-        var state = run.Replica.State;
+        var replica = run.Replica;
         var found = FindCheckpoints(run);
 
         // A state without losses is the one from which the trial starts.
-        var isDue = state is { Next: 0, Losses.Count: > 0 } && state.Step % run.Replica.Config.CheckpointEvery == 0;
+        var isDue = replica is { IsBetweenSteps: true, Losses.Count: > 0 } && replica.Step % replica.Config.CheckpointEvery == 0;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
-        var isMissing = state.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < state.Step));
+        var isMissing = replica.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < replica.Step));
         var saved =
-            isMissing && !run.Replica.IsLoaded && state.Losses.Values.All(double.IsFinite)
-                ? recorder.Save(state.Losses, abort)
+            isMissing && !replica.IsLoaded && replica.Losses.Values.All(double.IsFinite)
+                ? recorder.Save(replica.Losses, abort)
                 : null;
-        foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < state.Step))
+        foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < replica.Step))
         {
             var isEvaluated = checkpoint.Evaluation is not null;
             Complete(Task.FromResult<WrittenCheckpoint?>(checkpoint), checkpoint.Manifest.Step, isEvaluated);
@@ -223,7 +217,7 @@ public static class TrainingLoop
 
         if (saved is not null)
         {
-            Complete(saved, state.Step, isEvaluated: false);
+            Complete(saved, replica.Step, isEvaluated: false);
         }
 
         void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)

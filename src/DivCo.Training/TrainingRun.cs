@@ -15,7 +15,7 @@ public sealed record TrainingRun
     /// <summary>
     /// The state that this rank trains. At the start, it's the same on all ranks. Only the training thread uses it. The caller disposes it.
     /// </summary>
-    public required TrainingReplica Replica { get; init; }
+    public required Replica Replica { get; init; }
 
     /// <summary>
     /// Determines whether this rank keeps the activations of all its shards, or only those of one shard at a time. The choice doesn't affect the

@@ -17,6 +17,7 @@ public sealed class FolderOrderTests
             "",
             "Evaluation",
             "Steps Export",
+            "Python",
             "Tasks Checkpoints",
             "Data",
             "Torch",

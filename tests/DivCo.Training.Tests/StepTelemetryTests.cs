@@ -67,7 +67,7 @@ public sealed class StepTelemetryTests
                     using var replica = folder.Replica(config);
                     using var telemetry = new StepTelemetry(
                         folder.Rank(replica, communicator),
-                        replica.State.Task,
+                        () => replica.State.Task.Inputs.Waited,
                         () => TimeSpan.Zero,
                         () => TimeSpan.Zero
                     );

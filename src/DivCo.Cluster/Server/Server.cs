@@ -381,9 +381,13 @@ internal static class Server
         LocalDevice owner,
         Simulation? simulation
     ) =>
-        simulation is not null
-            ? ticket => ActivatorUtilities.CreateInstance<SimulatedTrial>(services, ticket, simulation)
-            : ticket => ActivatorUtilities.CreateInstance<DeviceTrial>(services, ticket, owner.Compute!, owner);
+        ticket =>
+            (simulation, ticket.Trial.HasStep) switch
+            {
+                (not null, _) => ActivatorUtilities.CreateInstance<SimulatedTrial>(services, ticket, simulation),
+                (_, true) => ActivatorUtilities.CreateInstance<PythonTrial>(services, ticket, owner),
+                _ => ActivatorUtilities.CreateInstance<BuiltInTrial>(services, ticket, owner.Compute!, owner),
+            };
 
     /// <summary>Adds the Orleans client of a gateway. A gateway has no grains of its own, and calls the grains of the silos.</summary>
     private static void AddClient(

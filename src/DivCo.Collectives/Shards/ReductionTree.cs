@@ -3,7 +3,7 @@ using System.Numerics;
 namespace DivCo.Collectives.Shards;
 
 /// <summary>Divides ranges of shards into nodes of the reduction tree (see <see cref="TreeNode"/>).</summary>
-internal static class ReductionTree
+public static class ReductionTree
 {
     /// <summary>
     /// Returns the fewest nodes that together cover the shards in [start, end), in order. For n > 1 shards, that's at most 2 log2 n nodes.

@@ -103,7 +103,7 @@ internal sealed class CanonicalFile
     private List<Place> Match(IReadOnlyList<Entry> stored)
     {
         var byName = stored.ToLookup(entry => entry.Name);
-        foreach (var (name, shape) in _places.Values.Select(place => place.Entry))
+        foreach (var (name, shape, _) in _places.Values.Select(place => place.Entry))
         {
             if (!byName.Contains(name) || byName[name].Any(entry => !entry.Shape.SequenceEqual(shape)))
             {

@@ -8,6 +8,7 @@ internal static class CheckpointReader
     public const string WeightsFile = "weights.safetensors";
     public const string OptimizerFile = "optimizer.safetensors";
     public const string TrialFile = "trial.json";
+    public const string StepFile = "step.json";
     public const string ManifestFile = "manifest.json";
     public const string NetworkSuffix = ".pt2";
 
@@ -102,11 +103,19 @@ internal static class CheckpointReader
         }
     }
 
+    /// <summary>Returns the names, types and shapes of a file's tensors. It doesn't verify the file's hash.</summary>
+    public static IReadOnlyList<SafetensorsHeader.Entry> ListTensors(string folder, string name)
+    {
+        string path = Path.Combine(folder, name);
+        return Open(path, file => Safetensors.ReadHeader(file, file.Length, anyType: true));
+    }
+
     /// <summary>Reads the tensors of a file, and verifies its hash in the same pass.</summary>
     public static IReadOnlyList<TensorRecord> ReadTensors(string folder, string name, CheckpointManifest manifest) =>
         ReadFile(folder, name, manifest, Safetensors.Read);
 
-    private static T ReadFile<T>(string folder, string name, CheckpointManifest manifest, Func<Stream, long, T> read)
+    /// <summary>Reads a file with a function that takes the stream and its length, and verifies its hash in the same pass.</summary>
+    public static T ReadFile<T>(string folder, string name, CheckpointManifest manifest, Func<Stream, long, T> read)
     {
         string path = Path.Combine(folder, name);
         CheckpointFile expected = manifest.Files[name];
@@ -124,7 +133,17 @@ internal static class CheckpointReader
             );
     }
 
-    private static (T Value, string Sha256) Read<T>(string path, Func<Stream, long, T> read)
+    private static (T Value, string Sha256) Read<T>(string path, Func<Stream, long, T> read) =>
+        Open(path, file =>
+        {
+            using var hashing = new HashingStream(file);
+            T value = read(hashing, file.Length);
+            return hashing.ReadByte() < 0
+                ? (value, hashing.Sha256)
+                : throw new InvalidDataException("file grew while it was read");
+        });
+
+    private static T Open<T>(string path, Func<FileStream, T> read)
     {
         try
         {
@@ -135,11 +154,7 @@ internal static class CheckpointReader
                 FileShare.ReadWrite | FileShare.Delete,
                 DurableFiles.BufferBytes
             );
-            using var hashing = new HashingStream(file);
-            T value = read(hashing, file.Length);
-            return hashing.ReadByte() < 0
-                ? (value, hashing.Sha256)
-                : throw new InvalidDataException("file grew while it was read");
+            return read(file);
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -177,10 +192,10 @@ internal static class CheckpointReader
         if (
             !manifest.Files.TryGetValue(WeightsFile, out var weights)
             || !manifest.Files.TryGetValue(OptimizerFile, out var optimizer)
-            || !manifest.Files.Keys.All(name => name is WeightsFile or OptimizerFile or TrialFile || IsNetwork(name))
+            || !manifest.Files.Keys.All(name => name is WeightsFile or OptimizerFile or TrialFile or StepFile || IsNetwork(name))
         )
         {
-            return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile} and exported networks";
+            return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile}, {StepFile} and exported networks";
         }
 
         if (manifest.Step < 0 || manifest.Files.Values.Any(file => file.Bytes < 0))

@@ -74,7 +74,8 @@ public static class Safetensors
     }
 
     /// <summary>Reads the start of a file of exactly <paramref name="length"/> bytes. The values of the returned tensors follow, in this order.</summary>
-    internal static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length)
+    /// <param name="anyType">True to accept tensors of other types than float32.</param>
+    internal static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length, bool anyType = false)
     {
         if (length < LengthBytes)
         {
@@ -95,7 +96,7 @@ public static class Safetensors
 
         byte[] header = new byte[headerBytes];
         ReadExactly(source, header);
-        return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length);
+        return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length, anyType);
     }
 
     internal static void ReadValues(Stream source, Span<float> values)

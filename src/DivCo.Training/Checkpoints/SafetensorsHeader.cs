@@ -14,17 +14,53 @@ internal static class SafetensorsHeader
     private const int MaxRank = 8;
     private const string Float32 = "F32";
 
-    internal readonly record struct Entry(string Name, IReadOnlyList<long> Shape)
+    /// <summary>The size of an element of each type.</summary>
+    private static readonly Dictionary<string, int> _elementBytes = new()
     {
-        /// <summary>Size of the values. A file that is only written may have more of them than an array can.</summary>
-        public long Bytes => Shape.Aggregate((long)sizeof(float), (product, size) => product * size);
+        ["BOOL"] = 1,
+        ["U8"] = 1,
+        ["I8"] = 1,
+        ["F8_E4M3"] = 1,
+        ["F8_E5M2"] = 1,
+        ["I16"] = 2,
+        ["U16"] = 2,
+        ["F16"] = 2,
+        ["BF16"] = 2,
+        ["I32"] = 4,
+        ["U32"] = 4,
+        [Float32] = 4,
+        ["I64"] = 8,
+        ["U64"] = 8,
+        ["F64"] = 8,
+        ["C64"] = 8,
+    };
 
-        public int Length => checked((int)(Bytes / sizeof(float)));
+    internal readonly record struct Entry(string Name, IReadOnlyList<long> Shape, string Dtype = Float32)
+    {
+        public int ElementBytes => _elementBytes[Dtype];
+
+        /// <summary>Size of the values. A file that is only written may have more of them than an array can.</summary>
+        public long Bytes => Shape.Aggregate((long)ElementBytes, (product, size) => product * size);
+
+        public int Length => checked((int)(Bytes / ElementBytes));
+    }
+
+    /// <summary>Returns tensors in the canonical order: wider types first, so that all values are aligned, and then in ordinal order of their names.</summary>
+    /// <exception cref="InvalidDataException">A file can't have such a tensor, or two have the same name.</exception>
+    public static IReadOnlyList<Entry> Arrange(IEnumerable<Entry> tensors)
+    {
+        var entries = tensors.Select(entry => Check(entry, anyType: true)).ToList();
+        if (entries.CountBy(entry => entry.Name).FirstOrDefault(name => name.Value > 1).Key is { } twice)
+        {
+            throw new InvalidDataException($"two tensors are named {twice}");
+        }
+
+        return [.. entries.OrderByDescending(entry => entry.ElementBytes).ThenBy(entry => entry.Name, StringComparer.Ordinal)];
     }
 
     /// <summary>
-    /// Encodes tensors in the canonical form, which has no white space, no metadata and no gaps in the data. The tensors must be in ordinal order of
-    /// their names. Spaces at the end make the data start at a multiple of 8 bytes.
+    /// Encodes tensors in the canonical form, which has no white space, no metadata and no gaps in the data. The tensors must be in the order of
+    /// <see cref="Arrange"/>. Spaces at the end make the data start at a multiple of 8 bytes.
     /// </summary>
     public static byte[] Encode(IEnumerable<Entry> entries)
     {
@@ -35,7 +71,7 @@ internal static class SafetensorsHeader
             long end = offset + entry.Bytes;
             json.Append(json.Length > 1 ? "," : "")
                 .Append(
-                    $"\"{entry.Name}\":{{\"dtype\":\"{Float32}\",\"shape\":[{string.Join(',', entry.Shape)}],\"data_offsets\":[{offset},{end}]}}"
+                    $"\"{entry.Name}\":{{\"dtype\":\"{entry.Dtype}\",\"shape\":[{string.Join(',', entry.Shape)}],\"data_offsets\":[{offset},{end}]}}"
                 );
             offset = end;
         }
@@ -48,8 +84,9 @@ internal static class SafetensorsHeader
     /// <summary>
     /// Decodes a header. It must be exactly the output of <see cref="Encode"/> and describe exactly <paramref name="dataBytes"/> bytes.
     /// </summary>
+    /// <param name="anyType">True to accept tensors of other types than float32.</param>
     /// <exception cref="InvalidDataException">The header is invalid. The message says why.</exception>
-    public static IReadOnlyList<Entry> Decode(ReadOnlySpan<byte> header, long dataBytes)
+    public static IReadOnlyList<Entry> Decode(ReadOnlySpan<byte> header, long dataBytes, bool anyType = false)
     {
         Dictionary<string, JsonEntry> tensors;
         try
@@ -65,14 +102,24 @@ internal static class SafetensorsHeader
         long offset = 0;
         foreach ((string name, JsonEntry tensor) in tensors)
         {
-            if (entries.Count > 0 && string.CompareOrdinal(entries[^1].Name, name) >= 0)
+            Entry entry = Check(new Entry(name, tensor.Shape, tensor.Dtype), anyType);
+            if (entries is [.., var before] && !IsInOrder(before, entry))
             {
                 throw new InvalidDataException(
-                    $"tensor {Violation.Shorten(name)} comes after {entries[^1].Name}, but names must be in ordinal order"
+                    $"tensor {name} comes after {before.Name}, but names must be in ordinal order, with wider types first"
                 );
             }
 
-            entries.Add(Check(name, tensor, ref offset));
+            long end = offset + entry.Bytes;
+            if (tensor.DataOffsets is not [long begin, long stop] || begin != offset || stop != end)
+            {
+                throw new InvalidDataException(
+                    $"tensor {name} has data_offsets [{string.Join(',', tensor.DataOffsets)}], not [{offset},{end}]"
+                );
+            }
+
+            offset = end;
+            entries.Add(entry);
         }
 
         if (offset != dataBytes)
@@ -118,32 +165,30 @@ internal static class SafetensorsHeader
         return length <= Array.MaxLength ? (int)length : null;
     }
 
-    private static Entry Check(string name, JsonEntry tensor, ref long offset)
+    private static bool IsInOrder(Entry first, Entry second) =>
+        first.ElementBytes == second.ElementBytes
+            ? string.CompareOrdinal(first.Name, second.Name) < 0
+            : first.ElementBytes > second.ElementBytes;
+
+    private static Entry Check(Entry entry, bool anyType)
     {
+        var (name, shape, dtype) = entry;
         if (FindNameError(name) is { } fault)
         {
             throw new InvalidDataException($"tensor name \"{Violation.Shorten(name)}\" {fault}");
         }
 
-        if (tensor.Dtype != Float32)
-        {
-            throw new InvalidDataException($"tensor {name} has dtype {tensor.Dtype}, not {Float32}");
-        }
-
-        int length = LengthOf(tensor.Shape)
-            ?? throw new InvalidDataException(
-                $"tensor {name} has the impossible shape [{string.Join(',', tensor.Shape)}]"
-            );
-        long end = offset + ((long)length * sizeof(float));
-        if (tensor.DataOffsets is not [long begin, long stop] || begin != offset || stop != end)
+        string[] allowed = anyType ? [.. _elementBytes.Keys] : [Float32];
+        if (!allowed.Contains(dtype))
         {
             throw new InvalidDataException(
-                $"tensor {name} has data_offsets [{string.Join(',', tensor.DataOffsets)}], not [{offset},{end}]"
+                $"tensor {name} has dtype {Violation.Shorten(dtype)}, not {string.Join(" or ", allowed)}"
             );
         }
 
-        offset = end;
-        return new Entry(name, tensor.Shape);
+        return LengthOf(shape) is null
+            ? throw new InvalidDataException($"tensor {name} has the impossible shape [{string.Join(',', shape)}]")
+            : entry;
     }
 
     private sealed record JsonEntry(

@@ -128,6 +128,10 @@ public sealed record OptimizerConfig
         };
     }
 
+    /// <summary>Returns the share of a running average that is kept after a step. It's smaller at first, so that the initial weights fade quickly.</summary>
+    /// <param name="steps">Number of steps that the average has seen, including this one.</param>
+    internal static double LimitDecay(double decay, int steps) => Math.Min(decay, (1.0 + steps) / (10.0 + steps));
+
     /// <summary>Adds a default for the newer built-in networks to that of the papers.</summary>
     private static FieldDefault ByNetworks(FieldDefault published, string text, Func<ModelSpec, double> newer) =>
         new($"{published.Text}; projection and modulated_unet: {text}")

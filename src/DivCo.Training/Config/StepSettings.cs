@@ -5,7 +5,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Training.Config;
 
 /// <summary>The weights, numbers and optimizers of an own step in one trial. The trial's values come before the step's defaults.</summary>
-/// <param name="defaults">The values in the step's file.</param>
+/// <param name="defaults">The step's own values.</param>
 internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
 {
     [Setting(
@@ -19,6 +19,20 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         When = nameof(FieldConditions.OwnStep)
     )]
     public double GetWeight(string term) => Get($"weights.{term}", 1.0);
+
+    /// <summary>Returns the weights that the trial or the step sets, by term.</summary>
+    public Dictionary<string, double> ListWeights() =>
+        ListGiven(trial, "weights").UnionBy(defaults.Weights, weight => weight.Key).ToDictionary();
+
+    /// <summary>Returns the values that a trial sets below weights or numbers, by name.</summary>
+    public static Dictionary<string, double> ListGiven(TrialSpec trial, string section) =>
+        (
+            from field in ParameterPath.In(trial)
+            let path = StepFields.Shorthands.GetValueOrDefault(field, field)
+            let value = path.StartsWith($"{section}.", StringComparison.Ordinal) ? ParameterPath.Get(trial, field) : null
+            where value is not null
+            select KeyValuePair.Create(path[(section.Length + 1)..], (double)value)
+        ).ToDictionary();
 
     [Setting(
         "numbers.NAME",
@@ -108,7 +122,7 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         DefaultText = "the step's own, else 0",
         When = nameof(FieldConditions.OwnStep)
     )]
-    public OptimizerConfig GetOptimizer(string network)
+    public OptimizerConfig GetOptimizer(string network, int start = 0)
     {
         var group = $"optimizers.{network}";
         var clip = Get($"{group}.clip", 0.0);
@@ -122,7 +136,7 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
             WeightDecay = Get($"{group}.weight_decay", 0.0),
             ClipNorm = clip > 0 ? clip : null,
             Average = Get($"{group}.average", 0.0),
-            Schedule = GetSchedule(group),
+            Schedule = GetSchedule(group, start),
         };
     }
 
@@ -160,11 +174,14 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         DefaultText = "the step's own, else 0; exponential: 0.01",
         When = nameof(FieldConditions.OwnStep)
     )]
-    private LearningRateSchedule GetSchedule(string group)
+    private LearningRateSchedule GetSchedule(string group, int start)
     {
         var curve = Choice.Parse<DecayCurve>(Get($"{group}.schedule", "constant"));
         var warmup = Get($"{group}.warmup", 0);
-        return new LearningRateSchedule(curve, Get($"{group}.decay_from", warmup), trial.Steps)
+        
+        // The schedule counts from the network's first update.
+        var decayFrom = Get($"{group}.decay_from", start + warmup) - start;
+        return new LearningRateSchedule(curve, decayFrom, trial.Steps - start)
         {
             Warmup = warmup,
             FinalFactor = Get($"{group}.final_factor", curve == DecayCurve.Exponential ? 0.01 : 0),

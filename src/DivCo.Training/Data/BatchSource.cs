@@ -41,23 +41,37 @@ public abstract class BatchSource
         };
 
     /// <summary>Returns the values that shard 0 gets in step 0, in the order of <see cref="Fields"/>. Rounds integers above 2^24. Needs no libtorch.</summary>
-    /// <inheritdoc cref="CreateSampler"/>
+    /// <inheritdoc cref="CreateReader"/>
     public float[][] ReadExamples(TrainingConfig config)
     {
-        var rows = config.BatchSize / config.DataShards;
-        var batch = CreateBatches(config)(0);
-        byte[][] buffers = [.. Fields.Select(field => new byte[checked(rows * field.Bytes)])];
-        for (var position = 0; position < rows; position++)
-        {
-            batch(position, new(field => buffers[field].AsSpan(position * Fields[field].Bytes, Fields[field].Bytes)));
-        }
-
-        return [.. Fields.Zip(buffers, ToFloats)];
+        return [.. Fields.Zip(CreateReader(config)(0, 0), ToFloats)];
 
         static float[] ToFloats(TensorField field, byte[] bytes) =>
             field.IsInteger
                 ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(bytes).ToArray(), value => (float)value)
                 : MemoryMarshal.Cast<byte, float>(bytes).ToArray();
+    }
+
+    /// <summary>
+    /// Returns a pure function from a step and a shard to the bytes of each of the <see cref="Fields"/>, [batch_size / shards.data, ...]. Each call
+    /// overwrites the result of the one before. An epoch is one pass over the longest stream. The rows of other streams are drawn with replacement.
+    /// </summary>
+    /// <exception cref="TrainingConfigException">The data set has fewer rows than one batch, or a shard's tensor is too large.</exception>
+    internal Func<int, int, byte[][]> CreateReader(TrainingConfig config)
+    {
+        var batches = CreateBatches(config);
+        var rows = config.BatchSize / config.DataShards;
+        byte[][] buffers = [.. Fields.Select(field => new byte[rows * field.Bytes])];
+        return (step, shard) =>
+        {
+            var batch = batches(step);
+            for (var position = 0; position < rows; position++)
+            {
+                batch((shard * rows) + position, FindRow(buffers, position));
+            }
+
+            return buffers;
+        };
     }
 
     /// <summary>Returns a row with the centre crop, not mirrored. A shorter stream starts again after its last row.</summary>
@@ -105,6 +119,9 @@ public abstract class BatchSource
         draw is var (seed, step, sample, stream)
             ? new AugmentationStream(seed).Draw(step, sample, stream)
             : Augmentation.None;
+
+    private BatchRow FindRow(byte[][] buffers, int position) =>
+        new(field => buffers[field].AsSpan(position * Fields[field].Bytes, Fields[field].Bytes));
 
     /// <summary>Returns, for a step, the action that copies the row at a position of the whole batch.</summary>
     private Func<int, Action<int, BatchRow>> CreateBatches(TrainingConfig config)

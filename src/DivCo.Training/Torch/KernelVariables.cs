@@ -89,12 +89,15 @@ public static class KernelVariables
     internal static void Set(bool usesAvx512)
     {
         _ = Clear();
-        var chosen = _instructions.Select(one => (one.Name, usesAvx512 ? one.Avx512 : one.Avx2));
-        foreach (var (name, value) in chosen.Concat(_common))
+        foreach (var (name, value) in List(usesAvx512))
         {
             NativeEnvironment.Set(name, value);
         }
     }
+
+    /// <summary>Returns the values that every machine uses.</summary>
+    internal static IEnumerable<(string Name, string Value)> List(bool usesAvx512) =>
+        _instructions.Select(one => (one.Name, usesAvx512 ? one.Avx512 : one.Avx2)).Concat(_common);
 
     internal static bool ChoosesKernels(string name) =>
         _prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal))

@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using TorchSharp;
 using static TorchSharp.torch;
 
@@ -28,7 +29,7 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, Func<Fl
         using var _ = no_grad();
         foreach (var (source, average) in _averages)
         {
-            var kept = Math.Min(decay(source), (1.0 + step) / (10.0 + step));
+            var kept = OptimizerConfig.LimitDecay(decay(source), step);
             using var old = kept.ToScalar();
             using var share = (1 - kept).ToScalar();
             average.Buffer.mul_(old).add_(source.Buffer, share);

@@ -5,7 +5,7 @@ namespace DivCo.Cluster.Tests.Simulation;
 
 /// <summary>
 /// Devices that fill up, break or hang, and that may recover. The first device stays healthy. This class plays the part of
-/// <see cref="LocalDevice"/> and <see cref="DeviceTrial"/>; the product's functions decide about hangs, blame and pauses.
+/// <see cref="LocalDevice"/> and <see cref="BuiltInTrial"/>; the product's functions decide about hangs, blame and pauses.
 /// </summary>
 internal sealed class SimulatedDevices(
     SimulatedCluster cluster,

@@ -1,6 +1,4 @@
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
@@ -11,24 +9,20 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 using DivCo.Training.Steps;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>
-/// A trial that trains on a device with libtorch. Its networks and optimizer state (the replica) stay in memory when other workers join or leave.
-/// </summary>
-internal sealed class DeviceTrial(
+/// <summary>A trial that trains on a real device. Its networks and optimizer state (the replica) stay in memory when other workers join or leave.</summary>
+internal abstract class DeviceTrial<TReplica>(
     WorkerTicket ticket,
-    ComputeDevice device,
     LocalDevice owner,
     ServerOptions options,
-    ServerRestart restart,
     ExchangeHub hub,
     IGrainFactory grains,
     TimeProvider time,
-    ILogger<DeviceTrial> log
+    ILogger log
 ) : WorkerTrial(ticket, hub, grains, time, log)
+    where TReplica : Replica
 {
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
@@ -40,25 +34,22 @@ internal sealed class DeviceTrial(
         time,
         ticket.GetClaim(options)
     );
-    private volatile string? _graphFailure;
-    private TrainingReplica? _replica;
-
-    /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
-    private bool _wasShortBefore;
-
-    /// <summary>An error of the GPU after which it still computes. Null if there was none.</summary>
-    private string? _gpuError;
 
     public override string? Warning =>
         FindWarnings().ToList() is [_, ..] warnings ? string.Join("; it ", warnings) : null;
 
-    public override bool NeedsNewProcess => _gpuError is not null || device.HasRunShort;
-
-    public override long Updates => _replica?.Updates ?? 0;
+    public override long Updates => Replica?.Updates ?? 0;
 
     public override string? Reading => _images.Reading;
 
-    private ActivationMemory Activations => Choice.Parse<ActivationMemory>(Resources.ActivationMemory);
+    /// <summary>Null until an action needs it, and after a failure.</summary>
+    protected TReplica? Replica { get; private set; }
+
+    protected LocalDevice Owner => owner;
+
+    protected ServerOptions Options => options;
+
+    protected ActivationMemory Activations => Choice.Parse<ActivationMemory>(Resources.ActivationMemory);
 
     /// <summary>
     /// Loads the data set and creates the networks early, while the trial's other workers may
@@ -66,7 +57,6 @@ internal sealed class DeviceTrial(
     /// </summary>
     public override void Preload(CancellationToken cancel)
     {
-        _wasShortBefore = device.HasRunShort;
         try
         {
             GetOrCreateReplica(cancel);
@@ -80,7 +70,7 @@ internal sealed class DeviceTrial(
 
     public override IDisposable ShareState(string deviceId, uint epoch)
     {
-        var replica = _replica!;
+        var replica = Replica!;
         return Hub.OfferState(Ticket.TrialId, epoch, new StateOffer(deviceId, replica.StateBytes, replica.Encode()));
     }
 
@@ -102,35 +92,10 @@ internal sealed class DeviceTrial(
         }
     }
 
-    public override void RequestNewProcess()
-    {
-        if (_gpuError is { } error)
-        {
-            ReportFault(new(owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, error));
-            restart.Request(error);
-            return;
-        }
-
-        if (!_wasShortBefore)
-        {
-            ReportGpuShortage();
-        }
-
-        restart.Request($"{device} of {options.Name} ran out of memory, so only a new process gives the usual bits");
-    }
-
-    public override void EndHang(uint epoch, TimeSpan limit)
-    {
-        var cause =
-            $"{device} of {options.Name} hung: it made no progress for {limit.TotalSeconds:0} s, and didn't stop";
-        ReportFault(new(owner.Device, epoch, DeviceFaultKind.Hang, cause));
-        restart.Request(cause);
-    }
-
     public override void Dispose()
     {
-        _replica?.Dispose();
-        _replica = null;
+        Replica?.Dispose();
+        Replica = null;
         base.Dispose();
     }
 
@@ -148,7 +113,7 @@ internal sealed class DeviceTrial(
         CancellationToken abort
     )
     {
-        reports.Resend(communicator.Rank == 0 ? _replica!.RecentReports : []);
+        reports.Resend(communicator.Rank == 0 ? Replica!.RecentReports : []);
         var run = CreateRun(communicator) with
         {
             Report = reports.EnqueueStep,
@@ -176,7 +141,7 @@ internal sealed class DeviceTrial(
         }
     }
 
-    protected override string ComputeSha256() => _replica!.Sha256();
+    protected override string ComputeSha256() => Replica!.Sha256();
 
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
@@ -191,53 +156,22 @@ internal sealed class DeviceTrial(
                 return (QuorumExit.Refused, $"evaluation: {failure.Message}");
         }
 
-        Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
-        if (DeviceFailure.FindLoss(device.ThrowIfLost) is { } loss)
-        {
-            EndProcess($"{device} of {options.Name} no longer works in its process ({loss})");
-        }
-
-        if (TorchError.IsGpuFault(TorchError.Describe(failure)) && !device.HasRunShort)
-        {
-            _gpuError = $"{device} of {options.Name} failed ({TorchError.Describe(failure)})";
-        }
-
-        // A GPU's shortage is reported with its request for a new process. A CPU's kernels don't depend on free memory, so it just retries.
-        if (device.NoteShortage(failure) is { } shortage && !NeedsNewProcess)
-        {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
-        }
-
-        return DeviceFailure.Classify(failure);
+        return ClassifyFault(failure);
     }
 
-    /// <summary>Ends this process at once, which asks for a restart. First notifies the trial, which would otherwise count a crash without a cause.</summary>
-    private void EndProcess(string cause)
-    {
-        ReportFault(new(owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, cause));
-        Supervisor.RequestRestart(cause, canSave: false);
-    }
+    /// <summary>Like <see cref="Classify"/>, for a failure that the trial's settings and files don't explain.</summary>
+    protected abstract (QuorumExit Exit, string Reason) ClassifyFault(Exception failure);
 
-    private void ReportGpuShortage()
-    {
-        var taken = owner.ReadTakenBytes();
-        if (taken == 0)
-        {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, device.Shortage!));
-            return;
-        }
+    /// <param name="dataset">Null if the trial's step has its own Dataset.</param>
+    protected abstract TReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel);
 
-        var cause = $"{device} of {options.Name} ran out of memory while other programs held {taken >> 20} MiB of it";
-        ReportFault(
-            new(owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
-            {
-                WasFrugal =
-                    Activations == ActivationMemory.OneShard && Resources is { HasCudaGraphs: true, CudaGraphs: false },
-            }
-        );
-    }
+    /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
+    protected virtual void CheckMemory(TrainingConfig config, int workers) { }
 
-    private void ReportFault(DeviceFault fault)
+    /// <summary>Saves the step that the worker is in.</summary>
+    protected virtual void SaveNewestStep(uint epoch) => SaveAlone(epoch);
+
+    protected void ReportFault(DeviceFault fault)
     {
         var blamesDevice = Grain.ReportFault(fault);
         Deliver(blamesDevice);
@@ -248,7 +182,7 @@ internal sealed class DeviceTrial(
     }
 
     /// <summary>Waits until the trial has recorded a report. If that fails or takes too long, the worker goes on without it.</summary>
-    private void Deliver(Task report)
+    protected void Deliver(Task report)
     {
         try
         {
@@ -259,65 +193,21 @@ internal sealed class DeviceTrial(
             Log.LogWarning(
                 "{Trial}: cannot report a failure of {Device}: {Message}",
                 Ticket.TrialId,
-                device,
+                owner.Device.Id,
                 e.Message
             );
         }
     }
 
-    private IEnumerable<string> FindWarnings()
+    protected virtual IEnumerable<string> FindWarnings()
     {
-        if (Assignment is { Members.Count: > 1 })
-        {
-            foreach (var warning in device.CopyWarnings)
-            {
-                yield return warning;
-            }
-        }
-
-        if (_graphFailure is { } failure)
-        {
-            yield return $"trains without CUDA graphs: {failure}";
-        }
-
-        if (_replica?.Dataset.Warning is { } reason)
+        if (Replica?.Dataset?.Warning is { } reason)
         {
             yield return $"gets its images slowly: {reason}";
         }
     }
 
-    private void OnGraphTested(string? failure)
-    {
-        _graphFailure = failure;
-        if (failure is not null)
-        {
-            Notify();
-        }
-    }
-
-    /// <summary>Saves the step that the worker is in. A GPU that has run short of memory can't finish it, and saves the step before.</summary>
-    private void SaveNewestStep(uint epoch)
-    {
-        try
-        {
-            if (!device.HasRunShort)
-            {
-                SaveAlone(epoch);
-                return;
-            }
-        }
-        catch (MemoryShortageException e)
-        {
-            Log.LogWarning("{Trial}: cannot finish its step: {Message}", Ticket.TrialId, e.Message);
-        }
-
-        if (_replica!.ReturnToCompleteStep())
-        {
-            SaveAlone(epoch);
-        }
-    }
-
-    private void SaveAlone(uint epoch)
+    protected void SaveAlone(uint epoch)
     {
         var perStep = Tasks.UpdatesPerStep(Ticket.Trial);
         if (IsSavedByOthers((int)((Updates + perStep - 1) / perStep), epoch))
@@ -336,13 +226,11 @@ internal sealed class DeviceTrial(
     }
 
     /// <summary>Returns a run that reports nothing and never stops early.</summary>
-    private TrainingRun CreateRun(Communicator communicator) =>
+    protected virtual TrainingRun CreateRun(Communicator communicator) =>
         new()
         {
-            Replica = _replica!,
+            Replica = Replica!,
             ActivationMemory = Activations,
-            UsesGraphs = _graphFailure is null && Resources is not { HasCudaGraphs: true, CudaGraphs: false },
-            GraphTested = OnGraphTested,
             Communicator = communicator,
             Checkpoints = _checkpoints,
             SamplesFolder = _folders.Samples,
@@ -445,7 +333,7 @@ internal sealed class DeviceTrial(
         return new DeviceExit(QuorumExit.Received, Held, $"ready to train from {source}");
     }
 
-    private void StartFromSource(TrainingReplica replica)
+    private void StartFromSource(TReplica replica)
     {
         var sweep = options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep);
         var origin = Ticket.Trial.Origin;
@@ -465,20 +353,15 @@ internal sealed class DeviceTrial(
         }
     }
 
-    private TrainingReplica GetOrCreateReplica(CancellationToken cancel)
+    private TReplica GetOrCreateReplica(CancellationToken cancel)
     {
-        if (_replica is null)
+        if (Replica is null)
         {
             var config = TrainingConfig.Parse(Ticket.Trial, options.NetworkFile);
             CheckMemory(config, workers: 1);
-            _replica = new TrainingReplica(config, _images.Open(config, cancel), device);
+            Replica = CreateReplica(config, _images.Open(config, cancel), cancel);
         }
 
-        return _replica;
+        return Replica;
     }
-
-    private void CheckMemory(TrainingConfig config, int workers) =>
-        TrialMemory
-            .Estimate(config)
-            .ThrowIfAbove(options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
 }

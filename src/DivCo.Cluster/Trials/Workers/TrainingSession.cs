@@ -178,7 +178,11 @@ internal sealed class TrainingSession : IDisposable
                 _ = _abort.CancelAsync();
             }
 
-            if (_watch.IsHung)
+            if (_watch.IsHung && trial!.TryEndHang(_watch.Limit))
+            {
+                _watch = null;
+            }
+            else if (_watch.IsHung)
             {
                 Abandon(trial!, _watch.Limit);
             }

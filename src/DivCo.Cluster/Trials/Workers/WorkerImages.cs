@@ -3,6 +3,7 @@ using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -26,11 +27,16 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     /// <summary>Why the trial isn't evaluated, although its settings ask for that. Otherwise null.</summary>
     public string? NotEvaluated { get; private set; }
 
-    /// <summary>Opens the training images and those of an evaluation, and returns the training images.</summary>
-    public Dataset Open(TrainingConfig config, CancellationToken cancel)
+    /// <summary>Opens the training images and those of an evaluation, and returns the training images. Null if a step has its own Dataset.</summary>
+    public Dataset? Open(TrainingConfig config, CancellationToken cancel)
     {
         try
         {
+            if (StepFields.HasPythonData(ticket.Trial))
+            {
+                return null;
+            }
+
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
             var dataset = _data.Open(config, Split.Train);
             ReadEvaluation(config);
@@ -62,7 +68,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     public Dataset? GetHeldOut(CancellationToken cancel)
     {
         using var reading = new ReadingScope(_ => { }, TimeSpan.FromSeconds(2), cancel);
-        return _heldOut!.Value;
+        return _heldOut?.Value;
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>

@@ -90,6 +90,9 @@ internal abstract class WorkerTrial(
     /// <summary>Notifies the trial that the device <see cref="NeedsNewProcess"/>, and makes the server restart.</summary>
     public virtual void RequestNewProcess() { }
 
+    /// <summary>Ends a hang by killing a child process, so that the device's thread fails and goes on. Returns false if that can't help.</summary>
+    public virtual bool TryEndHang(TimeSpan limit) => false;
+
     /// <summary>Notifies the trial that the device's thread hangs, and makes the server restart. Another thread calls this.</summary>
     public virtual void EndHang(uint epoch, TimeSpan limit) { }
 

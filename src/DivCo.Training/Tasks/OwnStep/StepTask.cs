@@ -27,7 +27,7 @@ internal sealed class StepTask : TrainingTask
 
         var settings = new StepSettings(config.Spec, file.Defaults);
         Tensors = Own(new StepTensors(file, settings, Grid.Data, device, Allocate));
-        _optimizers = file.Description.Networks.ToDictionary(Tensors.GetNetwork, settings.GetOptimizer);
+        _optimizers = file.Description.Networks.ToDictionary(Tensors.GetNetwork, name => settings.GetOptimizer(name));
         Generating = [.. file.Description.Networks.Select(Tensors.GetNetwork)];
         Updates = [.. file.Description.Updates.Select((update, index) => new RecordedUpdate(this, update, index))];
     }

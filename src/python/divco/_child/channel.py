@@ -1,4 +1,4 @@
-"""The socket to the server. A request is a line of JSON and may carry open files. Each gets one line as its answer."""
+"""The socket to the server. A request is a line of JSON, [method, arguments], and may carry open files."""
 
 import json
 import os
@@ -25,8 +25,8 @@ def connect(address: str, token: str) -> socket.socket:
 def serve(connection: socket.socket, worker: Any) -> None:
     """Calls the worker's method for each request, until the server closes the socket."""
     while request := _receive(connection):
-        fields, files = request
-        method = getattr(worker, fields.pop("kind"))
+        (kind, fields), files = request
+        method = getattr(worker, kind)
         try:
             answer = {"result": method(*files, **fields)}
         except BaseException as error:  # a step may call sys.exit
@@ -47,7 +47,7 @@ def _describe(error: StepError) -> dict[str, Any]:
     return {"error": {"kind": error.kind, "message": str(error)}}
 
 
-def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
+def _receive(connection: socket.socket) -> tuple[list[Any], list[int]] | None:
     line = bytearray()
     files: list[int] = []
     while not line.endswith(b"\n"):

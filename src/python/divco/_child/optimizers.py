@@ -80,6 +80,7 @@ class Optimizers:
             if own["has_average"]:
                 self.averages |= {name: _widen(weight) for name, weight in weights.items()}
 
+    @torch.no_grad()
     def step(self, update: str, rates: Mapping[str, float], loss: Tensor) -> None:
         """Applies the gradients that the weights have. `rates` has the learning rate of each network."""
         mark = self._step.updates[update]

@@ -161,7 +161,7 @@ class State:
         Args:
             step: The checkpoint's step.
             taken: None for each tensor to take as a whole. For a tensor with a row for each class, the "axis", and
-                the "rows" to take, as pairs of the new and the old position.
+                the "rows" to take, each with its "new" and its "old" position.
         """
         live = self._step.tensors
         for name, rows in taken.items():
@@ -338,6 +338,6 @@ def _merge(new: Tensor, old: Tensor, rows: Mapping[str, Any] | None) -> Tensor:
     merged = new.detach().clone()
     if rows is None:
         return merged.copy_(old)
-    for row, old_row in rows["rows"]:
-        merged.select(rows["axis"], row).copy_(old.select(rows["axis"], old_row))
+    for row in rows["rows"]:
+        merged.select(rows["axis"], row["new"]).copy_(old.select(rows["axis"], row["old"]))
     return merged

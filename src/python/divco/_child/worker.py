@@ -214,9 +214,11 @@ class Worker:
         self.state.load(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]))
 
     def list_tensors(self) -> list[Json]:
-        """Returns the name and the shape of each tensor of the module, and whether an update trains it."""
+        """Returns the name and the shape of each tensor of the module, and whether it belongs to the trained state."""
+        frozen = self.state.list_frozen()
+        trained = self.step.trained.keys() | (self.step.buffers.keys() - frozen.keys())
         return [
-            {"name": name, "shape": list(tensor.shape), "is_trained": name in self.step.trained}
+            {"name": name, "shape": list(tensor.shape), "is_trained": name in trained}
             for name, tensor in self.step.tensors.items()
         ]
 
@@ -268,6 +270,7 @@ class Worker:
             "start": update.start,
             "weights": len(places.weights),
             "length": places.layout.length,
+            "has_after": bool(self.step.afters[name]),
         }
 
 

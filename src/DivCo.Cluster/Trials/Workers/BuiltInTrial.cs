@@ -1,0 +1,181 @@
+using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
+using DivCo.Cluster.Supervision;
+using DivCo.Collectives;
+using DivCo.Training;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Steps;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>A trial of one of DivCo's built-in tasks. It computes in this process, so a fault of its GPU costs a new server.</summary>
+internal sealed class BuiltInTrial(
+    WorkerTicket ticket,
+    ComputeDevice device,
+    LocalDevice owner,
+    ServerOptions options,
+    ServerRestart restart,
+    ExchangeHub hub,
+    IGrainFactory grains,
+    TimeProvider time,
+    ILogger<BuiltInTrial> log
+) : DeviceTrial<TrainingReplica>(ticket, owner, options, hub, grains, time, log)
+{
+    private volatile string? _graphFailure;
+
+    /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
+    private bool _wasShortBefore;
+
+    /// <summary>An error of the GPU after which it still computes. Null if there was none.</summary>
+    private string? _gpuError;
+
+    public override bool NeedsNewProcess => _gpuError is not null || device.HasRunShort;
+
+    public override void Preload(CancellationToken cancel)
+    {
+        _wasShortBefore = device.HasRunShort;
+        base.Preload(cancel);
+    }
+
+    public override void RequestNewProcess()
+    {
+        if (_gpuError is { } error)
+        {
+            ReportFault(new(Owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, error));
+            restart.Request(error);
+            return;
+        }
+
+        if (!_wasShortBefore)
+        {
+            ReportGpuShortage();
+        }
+
+        restart.Request($"{device} of {Options.Name} ran out of memory, so only a new process gives the usual bits");
+    }
+
+    public override void EndHang(uint epoch, TimeSpan limit)
+    {
+        var cause =
+            $"{device} of {Options.Name} hung: it made no progress for {limit.TotalSeconds:0} s, and didn't stop";
+        ReportFault(new(Owner.Device, epoch, DeviceFaultKind.Hang, cause));
+        restart.Request(cause);
+    }
+
+    protected override TrainingReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel) =>
+        new(config, dataset!, device);
+
+    protected override void CheckMemory(TrainingConfig config, int workers) =>
+        TrialMemory
+            .Estimate(config)
+            .ThrowIfAbove(Options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
+
+    protected override TrainingRun CreateRun(Communicator communicator) =>
+        base.CreateRun(communicator) with
+        {
+            UsesGraphs = _graphFailure is null && Resources is not { HasCudaGraphs: true, CudaGraphs: false },
+            GraphTested = OnGraphTested,
+        };
+
+    protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
+    {
+        Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
+        if (DeviceFailure.FindLoss(device.ThrowIfLost) is { } loss)
+        {
+            EndProcess($"{device} of {Options.Name} no longer works in its process ({loss})");
+        }
+
+        if (TorchError.IsGpuFault(TorchError.Describe(failure)) && !device.HasRunShort)
+        {
+            _gpuError = $"{device} of {Options.Name} failed ({TorchError.Describe(failure)})";
+        }
+
+        // A GPU's shortage is reported with its request for a new process. A CPU's kernels don't depend on free memory, so it just retries.
+        if (device.NoteShortage(failure) is { } shortage && !NeedsNewProcess)
+        {
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
+        }
+
+        return DeviceFailure.Classify(failure);
+    }
+
+    protected override IEnumerable<string> FindWarnings()
+    {
+        if (Assignment is { Members.Count: > 1 })
+        {
+            foreach (var warning in device.CopyWarnings)
+            {
+                yield return warning;
+            }
+        }
+
+        if (_graphFailure is { } failure)
+        {
+            yield return $"trains without CUDA graphs: {failure}";
+        }
+
+        foreach (var warning in base.FindWarnings())
+        {
+            yield return warning;
+        }
+    }
+
+    /// <summary>Saves the step that the worker is in. A GPU that has run short of memory can't finish it, and saves the step before.</summary>
+    protected override void SaveNewestStep(uint epoch)
+    {
+        try
+        {
+            if (!device.HasRunShort)
+            {
+                SaveAlone(epoch);
+                return;
+            }
+        }
+        catch (MemoryShortageException e)
+        {
+            Log.LogWarning("{Trial}: cannot finish its step: {Message}", Ticket.TrialId, e.Message);
+        }
+
+        if (Replica!.ReturnToCompleteStep())
+        {
+            SaveAlone(epoch);
+        }
+    }
+
+    /// <summary>Ends this process at once, which asks for a restart. First notifies the trial, which would otherwise count a crash without a cause.</summary>
+    private void EndProcess(string cause)
+    {
+        ReportFault(new(Owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, cause));
+        Supervisor.RequestRestart(cause, canSave: false);
+    }
+
+    private void ReportGpuShortage()
+    {
+        var taken = Owner.ReadTakenBytes();
+        if (taken == 0)
+        {
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, device.Shortage!));
+            return;
+        }
+
+        var cause = $"{device} of {Options.Name} ran out of memory while other programs held {taken >> 20} MiB of it";
+        ReportFault(
+            new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
+            {
+                WasFrugal =
+                    Activations == ActivationMemory.OneShard && Resources is { HasCudaGraphs: true, CudaGraphs: false },
+            }
+        );
+    }
+
+    private void OnGraphTested(string? failure)
+    {
+        _graphFailure = failure;
+        if (failure is not null)
+        {
+            Notify();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using System.Diagnostics;
+using DivCo.Training.Data;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The Python that runs users' steps, and the environment variables that it gets.</summary>
+public static class ChildEnvironment
+{
+    /// <summary>The environment variable that names the Python. By default, it's the first python3 on the PATH.</summary>
+    public const string PythonVariable = "DIVCO_PYTHON";
+
+    /// <summary>The starts of the variables that configure this program and its connections. They can hold keys and tokens.</summary>
+    private static readonly string[] _secrets = ["ASPNETCORE_", "DIVCO_", "MLFLOW_TRACKING_", "OTEL_", "REDIS"];
+
+    /// <summary>The starts of the variables from which libraries conclude that they are one rank of many.</summary>
+    private static readonly string[] _ranks =
+    [
+        "GROUP_RANK",
+        "LOCAL_RANK",
+        "LOCAL_WORLD_SIZE",
+        "MASTER_ADDR",
+        "MASTER_PORT",
+        "NODE_RANK",
+        "OMPI_COMM_WORLD_",
+        "PMI_",
+        "PMIX_",
+        "RANK",
+        "SLURM_LOCALID",
+        "SLURM_NODEID",
+        "SLURM_NPROCS",
+        "SLURM_NTASKS",
+        "SLURM_PROCID",
+        "TORCHELASTIC_",
+        "WORLD_SIZE",
+    ];
+
+    /// <summary>Variables of this program that hold no secret, and that a step or a test may need.</summary>
+    private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, "DIVCO_SCENARIO"];
+
+    public static string Python =>
+        Environment.GetEnvironmentVariable(PythonVariable) is { Length: > 0 } python ? python : "python3";
+
+    /// <summary>The folder with this program's copy of the Python package.</summary>
+    public static string PackageFolder => Path.Combine(AppContext.BaseDirectory, "python");
+
+    /// <summary>Returns the command that starts a child on a device.</summary>
+    /// <param name="gpu">Null for a CPU thread.</param>
+    internal static ProcessStartInfo CreateStart(Guid? gpu)
+    {
+        var start = new ProcessStartInfo(Python, ["-u", Path.Combine(PackageFolder, "divco", "_child", "__main__.py")])
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        var variables = start.Environment;
+        foreach (var name in variables.Keys.Where(IsWithheld).ToList())
+        {
+            variables.Remove(name);
+        }
+
+        var usesAvx512 = CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512);
+        foreach (var (name, value) in KernelVariables.List(usesAvx512))
+        {
+            variables[name] = value;
+        }
+
+        variables["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : $"GPU-{gpu}";
+        variables["PYTHONHASHSEED"] = "0"; // the order of a set
+        variables["TORCHINDUCTOR_DETERMINISTIC"] = "1"; // otherwise, torch.compile chooses kernels by their speed
+        return start;
+    }
+
+    internal static bool IsWithheld(string name) =>
+        KernelVariables.ChoosesKernels(name)
+        || _secrets.Concat(_ranks).Any(start => name.StartsWith(start, StringComparison.Ordinal))
+            && !_kept.Contains(name);
+}

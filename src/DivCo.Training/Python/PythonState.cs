@@ -1,0 +1,309 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Rules;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// The trained state of a user's step. Its tensors are in a child, and its number of updates and its losses are here. After a
+/// <see cref="StepException"/>, it must be discarded.
+/// </summary>
+internal sealed class PythonState : IDisposable
+{
+    /// <summary>The updates whose losses are still on the device.</summary>
+    private readonly List<string> _pending = [];
+    private readonly List<IDisposable> _owned = [];
+    private IReadOnlyDictionary<string, double> _losses = new Dictionary<string, double>();
+
+    /// <summary>The current state as files. Null if nobody has needed them since the last update.</summary>
+    private StateFiles? _files;
+
+    /// <summary>Null unless the child has written <see cref="_files"/>.</summary>
+    private ListedState? _listed;
+
+    /// <summary>Null unless the current state has passed an audit.</summary>
+    private IReadOnlyDictionary<string, string>? _proof;
+
+    /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
+    public PythonState(TrainingConfig config, Dataset? dataset, StepHost host, CancellationToken cancel)
+    {
+        Config = config;
+        try
+        {
+            Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
+            using var onCancel = cancel.Register(Python.Child.Kill);
+            Schedule = new StepSchedule(Definition, Python.Settings, config.Steps);
+            Batches = Own(StepBatches.Create(config, dataset, Python, host.Loaders));
+            Sums = Own(new StepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
+            Configure();
+            var request = new { Updates = Schedule.PlanProbe(), Batch = Batches.Get(step: 0, shard: 0) };
+            Probe = Python.Child.Call<ProbeResult>("probe", request);
+            Definition.CheckWeights(config.Spec, Probe.Terms);
+        }
+        catch
+        {
+            Dispose();
+            cancel.ThrowIfCancellationRequested();
+            throw;
+        }
+    }
+
+    public TrainingConfig Config { get; }
+
+    public PythonStep Python { get; }
+
+    public StepDefinition Definition => Python.Definition;
+
+    public StepSchedule Schedule { get; }
+
+    public StepBatches Batches { get; }
+
+    public StepSums Sums { get; }
+
+    public ProbeResult Probe { get; }
+
+    /// <summary>True until the state is trained or replaced.</summary>
+    public bool IsInitial { get; private set; } = true;
+
+    /// <summary>Position in the trial. Each step counts as <see cref="StepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
+    public long Updates { get; private set; }
+
+    /// <summary>Number of completed steps.</summary>
+    public int Step => (int)(Updates / StepFields.MaxUpdates);
+
+    /// <summary>Position of the next update within its step. 0 between two steps.</summary>
+    public int Next => (int)(Updates % StepFields.MaxUpdates);
+
+    /// <summary>Positions of the updates that the current step still has to run.</summary>
+    public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
+
+    /// <summary>The latest losses of all updates, by metric name. Reading them may wait for the child, so the caller must not have borrowed it.</summary>
+    public IReadOnlyDictionary<string, double> Losses
+    {
+        get
+        {
+            if (_pending.Count > 0)
+            {
+                using var loan = Python.Borrow(CancellationToken.None);
+                ReadPendingLosses();
+            }
+
+            return _losses;
+        }
+    }
+
+    /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
+    public StateFiles Files => _files ?? Save();
+
+    /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
+    public byte[] ComputeFingerprint()
+    {
+        var bits = Config.Step!.IsExact ? new { Definition.Rows, Probe.Proof } : null;
+        return SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(new { Definition.Updates, Definition.Rows?.Count, bits }));
+    }
+
+    /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
+    /// <param name="shards">The losses of all shards. Null if they are still in the child.</param>
+    public void Commit(IEnumerable<IReadOnlyDictionary<string, double>>? shards)
+    {
+        var name = Definition.Updates[Remaining.First()].Name;
+        _pending.Remove(name);
+        if (shards is null)
+        {
+            _pending.Add(name);
+        }
+        else
+        {
+            _losses = StepLosses.Merge(_losses, shards);
+        }
+
+        Forget();
+        Updates += Remaining.Skip(1).FirstOrDefault(StepFields.MaxUpdates) - Next;
+    }
+
+    /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
+    /// <exception cref="StepException">It wouldn't. The message names the cause.</exception>
+    public void Audit(CancellationToken abort)
+    {
+        if (Config.Step!.IsExact)
+        {
+            _proof ??= Rehearse("audit", abort);
+        }
+    }
+
+    /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
+    public IReadOnlyDictionary<string, string> Prove() => _proof ?? Rehearse("prove", CancellationToken.None);
+
+    /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
+    public (StateFiles Files, StepOutline Outline) Copy()
+    {
+        var proof = Config.Step!.IsExact ? Prove() : null;
+        var files = _listed is null ? Save() : Files;
+        return (files.Share(), new(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof));
+    }
+
+    /// <summary>Replaces the state with verified files, and takes them over.</summary>
+    public void Load(StateFiles files, long updates, IReadOnlyDictionary<string, double> losses)
+    {
+        SetProgress(updates, losses);
+        _files = files;
+        using var loan = Python.Borrow(CancellationToken.None);
+        var request = new { Entries = new[] { files.Weights.Entries, files.Optimizer.Entries } };
+        Python.Child.Call("load", request, files.Weights.File.Handle, files.Optimizer.File.Handle);
+    }
+
+    /// <summary>Returns the tensors of the step's module, frozen or not.</summary>
+    public IReadOnlyList<TensorShape> ListTensors()
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        return Python.Child.Call<List<TensorShape>>("list_tensors", new { });
+    }
+
+    /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
+    /// <param name="step">The checkpoint's step.</param>
+    /// <param name="taken">The rows to take of each tensor, or null to take all of it.</param>
+    public void StartFrom(StateFiles source, int step, IReadOnlyDictionary<string, ClassRows?> taken)
+    {
+        SetProgress((long)step * StepFields.MaxUpdates, new Dictionary<string, double>());
+        using var loan = Python.Borrow(CancellationToken.None);
+        var request = new
+        {
+            Entries = new[] { source.Weights.Entries, source.Optimizer.Entries },
+            Step = step,
+            Taken = taken,
+        };
+        Python.Child.Call("start_from", request, source.Weights.File.Handle, source.Optimizer.File.Handle);
+    }
+
+    public void Dispose()
+    {
+        Forget();
+        _owned.ForEach(owned => owned.Dispose());
+        _owned.Clear();
+    }
+
+    private T Own<T>(T owned)
+        where T : IDisposable
+    {
+        _owned.Add(owned);
+        return owned;
+    }
+
+    private void Configure()
+    {
+        var optimizers = Schedule.Optimizers.ToDictionary(
+            network => network.Key,
+            network => new
+            {
+                network.Value.DecouplesDecay,
+                network.Value.Beta1,
+                network.Value.Beta2,
+                network.Value.Epsilon,
+                network.Value.WeightDecay,
+                Clip = network.Value.ClipNorm,
+                HasAverage = network.Value.Average > 0,
+            }
+        );
+        var request = new
+        {
+            Sums.SlotLength,
+            Weights = Python.Settings.ListWeights(),
+            Optimizers = optimizers,
+        };
+        Python.Child.Call("configure", request, Sums.File.Handle, Batches.File.Handle);
+    }
+
+    private Dictionary<string, string> Rehearse(string kind, CancellationToken abort)
+    {
+        var plan = Schedule.PlanRehearsal(Step);
+        var request = new
+        {
+            plan.Updates,
+            plan.Decays,
+            Batch = Batches.Get(plan.Step, shard: 0),
+        };
+        using var loan = Python.Borrow(abort);
+        return Python.Child.Call<Dictionary<string, string>>(kind, request);
+    }
+
+    private StateFiles Save()
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        ReadPendingLosses();
+        var listed = Python.Child.Call<ListedState>("list_state", new { });
+        _files?.Dispose();
+        _files = StateFiles.Create(() => CreateFile(listed.Weights), () => CreateFile(listed.Optimizer));
+        var offsets = new[] { _files.Weights, _files.Optimizer }.Select(file =>
+            file.Entries.ToDictionary(entry => entry.Name, entry => entry.Offset)
+        );
+        Python.Child.Call("write_state", new { Offsets = offsets }, _files.Weights.File.Handle, _files.Optimizer.File.Handle);
+        _listed = listed;
+        return _files;
+
+        static TensorFile CreateFile(IReadOnlyList<TensorEntry> tensors)
+        {
+            try
+            {
+                return TensorFile.Create(tensors);
+            }
+            catch (Exception e) when (e is InvalidDataException or ArgumentException)
+            {
+                throw new StepException(StepFault.Refused, $"a checkpoint can't hold the step: {e.Message}", e);
+            }
+        }
+    }
+
+    private void ReadPendingLosses()
+    {
+        if (_pending.Count > 0)
+        {
+            var request = new { Updates = _pending };
+            var updates = Python.Child.Call<List<List<Dictionary<string, double>>>>("read_losses", request);
+            _losses = updates.Aggregate(_losses, StepLosses.Merge);
+            _pending.Clear();
+        }
+    }
+
+    private void SetProgress(long updates, IReadOnlyDictionary<string, double> losses)
+    {
+        Forget();
+        _pending.Clear();
+        _losses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
+        Updates = updates;
+    }
+
+    /// <summary>Drops all that describes the state before a change.</summary>
+    private void Forget()
+    {
+        IsInitial = false;
+        _files?.Dispose();
+        _files = null;
+        _listed = null;
+        _proof = null;
+    }
+
+    private sealed record ListedState(
+        IReadOnlyList<TensorEntry> Weights,
+        IReadOnlyList<TensorEntry> Optimizer,
+        IReadOnlyDictionary<string, string> Frozen,
+        IReadOnlyDictionary<string, IReadOnlyList<string>> Keys
+    );
+}
+
+/// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
+/// <param name="Terms">The terms with a gradient, by update.</param>
+/// <param name="Curves">Names of the updates and all terms, without the prefix that they have as metrics.</param>
+/// <param name="Summary">Lines that say how the step is trained.</param>
+/// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
+/// <param name="Proof">Checksums of the rehearsal.</param>
+internal sealed record ProbeResult(
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
+    IReadOnlyList<string> Curves,
+    IReadOnlyList<string> Summary,
+    IReadOnlyList<string> Warnings,
+    IReadOnlyDictionary<string, string> Proof
+);

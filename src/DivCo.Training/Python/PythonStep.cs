@@ -1,0 +1,93 @@
+using System.Text.Json;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Rules;
+using Google.Protobuf;
+
+namespace DivCo.Training.Python;
+
+/// <summary>A user's step in a child process, as its constructor has created it for a trial.</summary>
+internal sealed class PythonStep : IDisposable
+{
+    private readonly SemaphoreSlim _next = new(1);
+    private readonly SemaphoreSlim _user = new(1);
+
+    private PythonStep(StepProcess child, StepDefinition definition, StepSettings settings)
+    {
+        Child = child;
+        Definition = definition;
+        Settings = settings;
+    }
+
+    /// <summary>The child. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
+    public StepProcess Child { get; }
+
+    public StepDefinition Definition { get; }
+
+    public StepSettings Settings { get; }
+
+    /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
+    /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
+    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="TrainingConfigException">The trial's settings don't fit the step.</exception>
+    /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
+    public static PythonStep Open(TrainingConfig config, StepHost host, bool loadsData, CancellationToken cancel)
+    {
+        var child = StepProcess.Start(host, cancel);
+        try
+        {
+            using var onCancel = cancel.Register(child.Kill);
+            using var stored = StoredFile.OpenRead(config.Step!.File);
+            using var bundle = SharedFile.CopyFrom(stored, stored.Length);
+            var request = new
+            {
+                Arguments = config.Step.Arguments.ToDictionary(
+                    argument => argument.Key,
+                    argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
+                ),
+                Numbers = StepSettings.ListGiven(config.Spec, "numbers"),
+                config.Seed,
+                Shards = config.DataShards,
+                config.Precision,
+                config.Step.IsExact,
+                Device = host.Gpu is null ? "cpu" : "cuda",
+                Loaders = loadsData && StepFields.HasPythonData(config.Spec) ? host.Loaders : (int?)null,
+            };
+            var definition = child.Call<StepDefinition>("open", request, bundle.Handle);
+            return new(child, definition, definition.ReadSettings(config));
+        }
+        catch
+        {
+            child.Dispose();
+            cancel.ThrowIfCancellationRequested();
+            throw;
+        }
+    }
+
+    /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>
+    public IDisposable Borrow(CancellationToken cancel)
+    {
+        _next.Wait(cancel);
+        try
+        {
+            _user.Wait(cancel);
+            return new Loan(_user);
+        }
+        finally
+        {
+            _next.Release();
+        }
+    }
+
+    public void Dispose()
+    {
+        Child.Dispose();
+        _next.Dispose();
+        _user.Dispose();
+    }
+
+    private sealed class Loan(SemaphoreSlim user) : IDisposable
+    {
+        public void Dispose() => user.Release();
+    }
+}

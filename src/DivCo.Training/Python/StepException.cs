@@ -1,0 +1,27 @@
+namespace DivCo.Training.Python;
+
+/// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
+/// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
+public sealed class StepException(StepFault fault, string message, Exception? inner = null) : Exception(message, inner)
+{
+    public StepFault Fault => fault;
+}
+
+/// <summary>The cause of a <see cref="StepException"/>.</summary>
+public enum StepFault
+{
+    /// <summary>The step has raised an exception or broken a rule. A new child would do the same.</summary>
+    Refused,
+
+    /// <summary>A checkpoint belongs to other tensors than the step has now.</summary>
+    Changed,
+
+    /// <summary>The device has run out of memory.</summary>
+    Shortage,
+
+    /// <summary>The GPU has failed.</summary>
+    Device,
+
+    /// <summary>The child has ended, or has answered with nonsense.</summary>
+    Crash,
+}

@@ -1,0 +1,18 @@
+namespace DivCo.Training.Python;
+
+/// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
+/// <param name="HardwareClass">The device's class for steps in Python.</param>
+public sealed record StepHost(string HardwareClass)
+{
+    /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
+    public Guid? Gpu { get; init; }
+
+    /// <summary>Number of processes that read the step's own Dataset.</summary>
+    public int Loaders { get; init; } = 1;
+
+    /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
+    public Action<string> Printed { get; init; } = _ => { };
+
+    /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="StepFault.Crash"/>.</summary>
+    public CancellationToken Kill { get; init; }
+}

@@ -1,0 +1,75 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The content of <c>step.json</c> in the checkpoint of a user's step. It says what the step was like, and runs no code.</summary>
+/// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>
+/// <param name="Keys">The keys that a tensor has in the module's state_dict. A tensor whose only key is its name isn't listed.</param>
+/// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
+/// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>
+/// <param name="Proof">
+/// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact.
+/// </param>
+internal sealed record StepOutline(
+    IReadOnlyDictionary<string, string> Frozen,
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
+    IReadOnlyDictionary<string, string> Versions,
+    string? Rows,
+    IReadOnlyDictionary<string, string>? Proof
+)
+{
+    private const int MaxBytes = 64 << 20;
+
+    private static readonly JsonSerializerOptions _json = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        WriteIndented = true,
+        NewLine = "\n",
+        TypeInfoResolver = UntrustedJson.WithoutNulls,
+    };
+
+    /// <summary>Reads and verifies the file of a checkpoint.</summary>
+    /// <exception cref="CheckpointException">The file is missing or damaged.</exception>
+    public static StepOutline Read(string folder, CheckpointManifest manifest)
+    {
+        if (manifest.Files.GetValueOrDefault(CheckpointReader.StepFile) is not { Bytes: <= MaxBytes })
+        {
+            throw new CheckpointException(CheckpointFault.Foreign, folder, "isn't the checkpoint of a step in Python");
+        }
+
+        return CheckpointReader.ReadFile(folder, CheckpointReader.StepFile, manifest, (file, length) =>
+        {
+            var bytes = new byte[length];
+            file.ReadExactly(bytes);
+            return UntrustedJson.Parse<StepOutline>(bytes, _json);
+        });
+    }
+
+    public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
+
+    /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
+    /// <param name="proof">The child's rehearsal from this checkpoint.</param>
+    public string? FindChange(StepDefinition step, IReadOnlyDictionary<string, string> proof)
+    {
+        var part = Proof!.Keys.Union(proof.Keys).FirstOrDefault(IsDifferent);
+        return part switch
+        {
+            _ when step.Rows?.Fingerprint != Rows => "the Dataset has other rows",
+            null => null,
+            "rows" => "the next step gets other rows",
+            "state" => "the optimizers, or the methods with @divco.after, compute other values",
+            _ => $"the {part} computes other gradients",
+        };
+
+        bool IsDifferent(string name) => Proof.GetValueOrDefault(name) != proof.GetValueOrDefault(name);
+    }
+
+    /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>
+    public IEnumerable<string> CompareVersions(StepDefinition step) =>
+        from version in Versions
+        let now = step.Versions.GetValueOrDefault(version.Key, "missing")
+        where now != version.Value
+        select $"{version.Key} was {version.Value}, and is {now}";
+}

@@ -1,0 +1,161 @@
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Python;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training;
+
+/// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
+/// <remarks>Every member may throw a <see cref="StepException"/>. The replica must then be discarded.</remarks>
+public sealed class PythonReplica : Replica
+{
+    private readonly StepHost _host;
+    private PythonState _state;
+
+    /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses each update once.</summary>
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
+    /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
+    public PythonReplica(TrainingConfig config, Dataset? dataset, StepHost host, CancellationToken cancel)
+        : base(config)
+    {
+        Dataset = dataset;
+        _host = host;
+        _state = new PythonState(config, dataset, host, cancel);
+    }
+
+    public override Dataset? Dataset { get; }
+
+    public override string HardwareClass => _host.HardwareClass;
+
+    public override long Updates => _state.Updates;
+
+    /// <summary>Lines that say how the step is trained: the rows of a shard, the terms with their weights, the frozen networks and the buffers.</summary>
+    public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
+
+    /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
+    public IReadOnlyList<string> Warnings => _state.Probe.Warnings;
+
+    /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
+    public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(StepLosses.NameMetric)];
+
+    /// <summary>The step in its child, for samples.</summary>
+    internal PythonStep Python => _state.Python;
+
+    internal override IReadOnlyDictionary<string, double> Losses => _state.Losses;
+
+    /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
+    internal override int ResultsBacklog =>
+        _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits ? 0 : base.ResultsBacklog;
+
+    private protected override int UpdatesPerStep => StepFields.MaxUpdates;
+
+    private protected override long TensorBytes => _state.Files.Bytes;
+
+    public override string Sha256() => _state.Files.Sha256(Updates);
+
+    internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
+
+    internal override void Audit(CancellationToken abort) => _state.Audit(abort);
+
+    internal override ICheckpointContent Copy()
+    {
+        var (files, outline) = _state.Copy();
+        return new Content(Step, files, outline);
+    }
+
+    internal override ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel) =>
+        new StepSamples(this, heldOut, cancel);
+
+    private protected override void ResetTensors()
+    {
+        if (!_state.IsInitial)
+        {
+            ReplaceResults(null);
+            _state.Dispose();
+            _state = new PythonState(Config, Dataset, _host, CancellationToken.None);
+        }
+    }
+
+    private protected override void LoadTensors(
+        CheckpointFolder checkpoints,
+        string path,
+        CheckpointManifest manifest,
+        IReadOnlyDictionary<string, double> losses
+    )
+    {
+        var folder = Path.GetFullPath(path, checkpoints.Root);
+        var outline = StepOutline.Read(folder, manifest);
+        using var files = StateFiles.Read(folder, manifest);
+
+        // A child that has trained further may have changed tensors that this checkpoint leaves out.
+        ResetTensors();
+        string? change;
+        try
+        {
+            _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, losses);
+            var mustProve = outline.Proof is not null && ComputesAlike(manifest);
+            change = mustProve ? outline.FindChange(_state.Definition, _state.Prove()) : null;
+        }
+        catch (StepException e) when (e.Fault == StepFault.Changed)
+        {
+            change = e.Message;
+        }
+
+        if (change is not null)
+        {
+            var causes = outline.CompareVersions(_state.Definition).DefaultIfEmpty("a file that the step reads may have changed");
+            throw new TrainingConfigException(
+                $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)}). Its checkpoints are kept. "
+                    + $"Undo the change and resume it, or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
+            );
+        }
+    }
+
+    private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
+
+    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Files.Encode();
+
+    private protected override LatestLosses ReceiveTensors(StateTransfer transfer)
+    {
+        using var files = StateFiles.Read(transfer.Source, Math.Min(transfer.Bytes, HostMemory.Bytes));
+        var latest = transfer.ReadLosses(files.Bytes);
+        if (files.Sha256(transfer.Updates) is var actual && actual != transfer.Sha256)
+        {
+            throw new InvalidDataException(
+                $"The state has SHA-256 {actual}, but {transfer.Sha256} was announced: it was damaged in transit."
+            );
+        }
+
+        _state.Load(files.Share(), transfer.Updates, latest.Losses);
+        return latest;
+    }
+
+    private protected override void FreeDevice() => _state.Dispose();
+
+    private string DescribeShards()
+    {
+        var rows = CountText.Format(Config.BatchSize / Config.DataShards, "row");
+        return Config.DataShards == 1
+            ? $"each update sees the whole batch of {rows}"
+            : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
+    }
+
+    private sealed class Content(int step, StateFiles files, StepOutline outline) : ICheckpointContent
+    {
+        public int Step => step;
+
+        public IReadOnlyDictionary<string, ReadOnlyMemory<byte>> Files { get; } =
+            new Dictionary<string, ReadOnlyMemory<byte>> { [CheckpointReader.StepFile] = outline.Encode() };
+
+        public void WriteWeights(Stream destination) => files.Weights.Write(destination);
+
+        public void WriteOptimizer(Stream destination) => files.Optimizer.Write(destination);
+
+        public void Dispose() => files.Dispose();
+    }
+}

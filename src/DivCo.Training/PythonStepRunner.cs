@@ -1,0 +1,178 @@
+using System.Buffers.Binary;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Shards;
+using DivCo.Protocol;
+using DivCo.Training.Python;
+
+namespace DivCo.Training;
+
+/// <summary>
+/// Runs the steps of one rank in a child Python. For each update, the child adds up this rank's shards, the ranks add up their sums, and the child
+/// applies the total. Only the last message changes the state, so an interrupted update can be repeated.
+/// </summary>
+internal sealed class PythonStepRunner : IStepRunner
+{
+    // Numbers of an update's collectives, before that of its gradient.
+    private const int FingerprintBucket = 0,
+        HeaderBucket = 1,
+        ResultBucket = 2;
+
+    private const int MaxResultBytes = 16 << 20;
+
+    private static readonly JsonSerializerOptions _json = new()
+    {
+        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
+        TypeInfoResolver = UntrustedJson.WithoutNulls,
+    };
+
+    private readonly PythonState _state;
+    private readonly Communicator _communicator;
+    private readonly int[] _shards;
+    private readonly TreeNode[] _nodes;
+
+    /// <summary>False if this rank has all shards. A GPU then keeps its sums and its losses, and never waits.</summary>
+    private readonly bool _shares;
+    private bool _hasCompared;
+    private TimeSpan _loaderWait;
+
+    public PythonStepRunner(PythonState state, Communicator communicator)
+    {
+        _state = state;
+        _communicator = communicator;
+        var range = ShardRanges.For(state.Config.DataShards, communicator.Size, communicator.Rank);
+        _shards = [.. Enumerable.Range(range.Start, range.Count)];
+        _nodes = ReductionTree.Decompose(range);
+        _shares = communicator is not { Size: 1, Kill: null };
+    }
+
+    public TimeSpan DataWait => _state.Batches.Waited + _loaderWait;
+
+    public TimeSpan HiddenExchange => TimeSpan.Zero;
+
+    private StepProcess Child => _state.Python.Child;
+
+    /// <inheritdoc/>
+    /// <exception cref="StepException">The child has failed, or an audit has.</exception>
+    public bool Run(Func<bool> stopRequested, CancellationToken abort)
+    {
+        CompareWorkers();
+        var step = _state.Step;
+        if (_state.Next == 0 && _state.Schedule.IsAudited(step))
+        {
+            _state.Audit(abort);
+        }
+
+        var batches = _shards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
+        var later = _state.Batches.Prefetch(step, _shards);
+        bool stop;
+        do
+        {
+            using var loan = _state.Python.Borrow(abort);
+            stop = RunUpdate(batches, later, stopRequested);
+            later = null;
+        } while (_state.Next != 0);
+        return stop;
+    }
+
+    public void Dispose() { }
+
+    /// <summary>Checks once that all ranks have created the same step, and compute the same bits with it.</summary>
+    private void CompareWorkers()
+    {
+        if (_hasCompared || _communicator.Size == 1)
+        {
+            return;
+        }
+
+        _hasCompared = true;
+        var own = _state.ComputeFingerprint();
+        var all = _communicator.GatherRecords(new Operation(_state.Updates, FingerprintBucket), own, _ => own.Length);
+        if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
+        {
+            var versions = _state.Definition.Versions.Select(version => $"{version.Key} {version.Value}");
+            throw new StepException(
+                StepFault.Refused,
+                $"{string.Join(", ", others)} and {_communicator.Device} compute different bits from the step's initial weights and first rows. "
+                    + $"Give all workers the same files and libraries ({_communicator.Device} has {string.Join(", ", versions)}), "
+                    + "and draw initial weights from PyTorch's generator"
+            );
+        }
+    }
+
+    /// <returns>True if rank 0 wants all ranks to stop after this step.</returns>
+    private bool RunUpdate(Dictionary<int, object> batches, IReadOnlyList<object>? later, Func<bool> stopRequested)
+    {
+        var step = _state.Step;
+        var number = _state.Updates;
+        var update = _state.Definition.Updates[_state.Remaining.First()];
+
+        // 1. Compute this rank's shards.
+        var compute = new
+        {
+            Step = step,
+            Update = update.Name,
+            Nodes = _nodes.Select(StepSums.ToPairs),
+            Batches = batches,
+            Later = later,
+            Shares = _shares,
+        };
+        var own = Child.Call<ShardResults>("compute", compute);
+        _loaderWait += TimeSpan.FromSeconds(own.DataSeconds is > 0 and < 1e9 ? own.DataSeconds : 0);
+
+        // 2. Exchange the results with the other ranks.
+        var stop = _communicator.Rank == 0 && stopRequested();
+        ShardResults[] all = [own];
+        if (_shares)
+        {
+            (all, stop) = GatherResults(own, stop);
+            AddUp(update);
+        }
+
+        // 3. Apply the total.
+        var apply = new
+        {
+            Unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]),
+            Rates = _state.Schedule.ListRates(update, step),
+            Decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null,
+            Shares = _shares,
+        };
+        Child.Call("apply", apply);
+        _state.Commit(_shares ? all.SelectMany(rank => rank.Losses ?? []) : null);
+        _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
+        return stop;
+    }
+
+    /// <summary>Returns the results of all ranks, and the wish of rank 0 to stop.</summary>
+    private (ShardResults[] All, bool Stop) GatherResults(ShardResults own, bool stop)
+    {
+        var record = JsonSerializer.SerializeToUtf8Bytes(own, _json);
+        if (record.Length > MaxResultBytes)
+        {
+            throw Child.Reject($"its losses have {record.Length} bytes");
+        }
+
+        byte[] header = [Convert.ToByte(stop), .. BitConverter.GetBytes(record.Length)];
+        var headers = _communicator.GatherRecords(new(_state.Updates, HeaderBucket), header, _ => header.Length);
+        var records = _communicator.GatherRecords(new(_state.Updates, ResultBucket), record, ReadLength);
+        return ([.. records.Select(bytes => UntrustedJson.Parse<ShardResults>(bytes, _json))], headers[0][0] != 0);
+
+        int ReadLength(int rank) =>
+            Math.Clamp(BinaryPrimitives.ReadInt32LittleEndian(headers[rank].AsSpan(1)), 1, MaxResultBytes);
+    }
+
+    private void AddUp(UpdateDefinition update) =>
+        _communicator.AllReduce(
+            new Operation(_state.Updates, ScriptedKill.FirstGradientBucket),
+            [.. _nodes.Select((node, slot) => (node, _state.Sums.Get(slot, update.Length)))],
+            _state.Config.DataShards,
+            _state.Sums.Get(slot: 0, update.Length).Span
+        );
+
+    /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
+    /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>
+    /// <param name="DataSeconds">Time that the child has waited for rows.</param>
+    private sealed record ShardResults(int[] Unreached, List<Dictionary<string, double>>? Losses, double DataSeconds);
+}

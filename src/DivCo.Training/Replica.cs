@@ -1,0 +1,230 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+
+namespace DivCo.Training;
+
+/// <summary>
+/// One device's copy of a trial's state: weights, buffers, the optimizers' state and the number of updates. The replica is kept when the trial's set
+/// of workers changes. Between two runs of the training loop, it has the state after its last complete update, which may be in the middle of a step.
+/// A damaged checkpoint or transfer changes nothing.
+/// </summary>
+/// <remarks>
+/// Only the device's own thread may use the replica. After <see cref="Sha256"/>, <see cref="Load"/> or <see cref="Receive"/>, other threads may
+/// call <see cref="Encode"/> and <see cref="Sha256"/> while the replica isn't changing.
+/// </remarks>
+public abstract class Replica(TrainingConfig config) : IDisposable
+{
+    /// <summary>Maximum number of <see cref="RecentReports"/>. If rank 0 is replaced while more reports are undelivered, the oldest are lost.</summary>
+    private const int MaxReports = 256;
+
+    private CheckpointResults? _results;
+    private long _loadedUpdates = -1;
+
+    public TrainingConfig Config => config;
+
+    /// <summary>The training data. Null if a user's step reads its own Dataset.</summary>
+    public abstract Dataset? Dataset { get; }
+
+    /// <summary>The class of the replica's device. Devices of one class compute the same bits.</summary>
+    public abstract string HardwareClass { get; }
+
+    /// <summary>
+    /// Number of updates since the trial began. A step has one or several updates, such as one of the discriminator and one of the generator.
+    /// </summary>
+    public abstract long Updates { get; }
+
+    /// <summary>Number of completed steps.</summary>
+    public int Step => (int)(Updates / UpdatesPerStep);
+
+    /// <summary>Number of bytes that <see cref="Encode"/> would return now.</summary>
+    public long StateBytes => TensorBytes + Latest.Encode().Length;
+
+    /// <summary>
+    /// The trial's last reports before the current state, oldest first. Every rank keeps them and sends them with the state, so the next
+    /// rank 0 can deliver them again. Loading a checkpoint clears them.
+    /// </summary>
+    public IReadOnlyList<StepReport> RecentReports { get; private set; } = [];
+
+    /// <summary>
+    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, or has resumed from a checkpoint of a
+    /// release or hardware class whose results differ in the last bits.
+    /// </summary>
+    public bool IsInexact
+    {
+        get => field || !PromisesEqualBits;
+        private set;
+    }
+
+    /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
+    internal bool PromisesEqualBits => config.Step?.IsExact != false;
+
+    internal bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
+
+    /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
+    internal bool IsLoaded => _loadedUpdates == Updates;
+
+    /// <summary>The latest losses of all updates in a step, by metric name. Reading them waits for the device if there are new ones.</summary>
+    internal abstract IReadOnlyDictionary<string, double> Losses { get; }
+
+    /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
+    internal virtual int ResultsBacklog => 2;
+
+    private protected abstract int UpdatesPerStep { get; }
+
+    /// <summary>Number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
+    private protected abstract long TensorBytes { get; }
+
+    private LatestLosses Latest => new(Losses, RecentReports, IsInexact);
+
+    /// <summary>
+    /// Returns a SHA-256 over all tensors of the state and the number of updates, in lower-case hexadecimal digits. Workers of a trial with the same
+    /// number of updates have the same hash, whether they computed, loaded or received the state.
+    /// </summary>
+    public abstract string Sha256();
+
+    /// <summary>Loads the state of a checkpoint.</summary>
+    /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>
+    /// <param name="trialHash">SHA-256 of the trial that the checkpoint must belong to.</param>
+    /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
+    /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
+    /// <exception cref="TrainingConfigException">A user's step no longer computes what it did. The replica must be discarded.</exception>
+    public string Load(CheckpointFolder checkpoints, string path, string trialHash)
+    {
+        var manifest = checkpoints.ReadManifest(path, trialHash);
+        if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset?.Sha256)
+        {
+            throw new CheckpointException(
+                CheckpointFault.Foreign,
+                path,
+                $"was trained on {Dataset?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Dataset?.Sha256}: its files were changed; "
+                    + "restore the original files, or start a new trial"
+            );
+        }
+
+        var losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary();
+        LoadTensors(checkpoints, path, manifest, losses);
+        _loadedUpdates = Updates;
+        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest);
+        RecentReports = [];
+        return CheckpointManifest.StateHash(
+            manifest.WeightsSha256,
+            manifest.Files[CheckpointReader.OptimizerFile].Sha256,
+            Updates
+        );
+    }
+
+    /// <summary>Resets the replica to the start of the trial.</summary>
+    public void Reset()
+    {
+        ResetTensors();
+        _loadedUpdates = -1;
+        IsInexact = false;
+        RecentReports = [];
+    }
+
+    /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
+    /// <exception cref="CheckpointException">The checkpoint can't be read. The replica must be discarded.</exception>
+    /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
+    public string StartFrom(SourceCheckpoint source)
+    {
+        Reset();
+        return TakeTensors(source);
+    }
+
+    /// <summary>
+    /// Returns <see cref="StateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
+    /// copied when it's taken, and is valid until the next one is. The replica must not change meanwhile.
+    /// </summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(Latest.Encode());
+
+    /// <summary>Reads the state of another replica of the trial from a stream, and replaces this replica's state with it.</summary>
+    /// <param name="source">The stream, which ends with the state.</param>
+    /// <param name="bytes">The other replica's <see cref="StateBytes"/>.</param>
+    /// <param name="updates">The other replica's <see cref="Updates"/>.</param>
+    /// <param name="sha256">The other replica's <see cref="Sha256"/>.</param>
+    /// <param name="abort">Checked after the last byte. A stream that blocks must check the token itself.</param>
+    /// <exception cref="InvalidDataException">The state doesn't match the announced values, or belongs to other networks.
+    /// The message describes the difference.</exception>
+    /// <remarks>Exceptions of the stream are passed on unchanged. After those and after the one above, the replica is unchanged.</remarks>
+    public void Receive(Stream source, long bytes, long updates, string sha256, CancellationToken abort)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(sha256);
+        ArgumentOutOfRangeException.ThrowIfNegative(updates);
+        var transfer = new StateTransfer(source, bytes, updates, sha256, abort);
+        var latest = ReceiveTensors(transfer);
+        RecentReports = latest.Reports;
+        _loadedUpdates = -1;
+        IsInexact = latest.IsInexact;
+    }
+
+    public void Dispose()
+    {
+        ReplaceResults(null);
+        FreeDevice();
+        GC.SuppressFinalize(this);
+    }
+
+    internal void AddReport(StepReport report) => RecentReports = [.. RecentReports.TakeLast(MaxReports - 1), report];
+
+    /// <summary>
+    /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
+    /// computation when it ends, so that a worker can halt or save its state right away.
+    /// </summary>
+    internal void ReplaceResults(CheckpointResults? next)
+    {
+        _results?.Dispose();
+        _results = next;
+    }
+
+    /// <summary>Prepares the calling thread and the device for the steps of a run.</summary>
+    internal abstract IStepRunner OpenSteps(TrainingRun run);
+
+    /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
+    internal virtual void Audit(CancellationToken abort) { }
+
+    /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
+    internal abstract ICheckpointContent Copy();
+
+    /// <summary>Returns the files that each checkpoint has besides those of <see cref="Copy"/>, by name. Called on a background thread.</summary>
+    internal virtual IReadOnlyDictionary<string, ReadOnlyMemory<byte>> ListOutlines() =>
+        new Dictionary<string, ReadOnlyMemory<byte>>();
+
+    /// <param name="heldOut">The test split. Null if there is none.</param>
+    internal abstract ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel);
+
+    /// <summary>Returns the evaluation of a run. Null if the trial isn't evaluated.</summary>
+    /// <param name="results">Null on all ranks but 0.</param>
+    internal virtual ShardedEvaluation? OpenEvaluation(TrainingRun run, CheckpointResults? results) => null;
+
+    /// <summary>Computes a result of a checkpoint on a background thread.</summary>
+    internal virtual T ComputeResult<T>(Func<T> compute) => compute();
+
+    /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
+    internal virtual void ThrowIfUnreliable() { }
+
+    /// <summary>Returns true if this release and this device compute the bits that those of a checkpoint did.</summary>
+    private protected bool ComputesAlike(CheckpointManifest manifest) =>
+        manifest.HasCurrentArithmetic && manifest.HardwareClass == HardwareClass;
+
+    private protected abstract void ResetTensors();
+
+    /// <inheritdoc cref="Load" path="/exception"/>
+    private protected abstract void LoadTensors(
+        CheckpointFolder checkpoints,
+        string path,
+        CheckpointManifest manifest,
+        IReadOnlyDictionary<string, double> losses
+    );
+
+    /// <summary>Takes the tensors of another trial into the initial state.</summary>
+    /// <inheritdoc cref="StartFrom"/>
+    private protected abstract string TakeTensors(SourceCheckpoint source);
+
+    private protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
+
+    /// <summary>Reads and verifies the whole transfer, and only then replaces the state. Returns the transfer's losses and reports.</summary>
+    private protected abstract LatestLosses ReceiveTensors(StateTransfer transfer);
+
+    private protected abstract void FreeDevice();
+}
