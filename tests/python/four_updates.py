@@ -1,6 +1,4 @@
-"""A tiny step that has every feature. To write the file that the C# tests train, run this script with its path."""
-
-import sys
+"""A tiny step that has every feature, for shards of two grey images. Tests in C# train it too."""
 
 import divco
 import torch
@@ -22,7 +20,8 @@ class Pool(nn.Module):
         self.register_buffer("images", torch.zeros(ROWS, 1, SIDE, SIDE))
 
     def forward(self, images):
-        chosen = torch.where(torch.rand(ROWS, 1, 1, 1) < 0.5, self.images[torch.randperm(ROWS)], images)
+        is_swapped = torch.rand(ROWS, 1, 1, 1, device=images.device) < 0.5
+        chosen = torch.where(is_swapped, self.images[torch.randperm(ROWS)], images)
         self.images = images.detach()
         return chosen
 
@@ -59,8 +58,9 @@ class FourUpdates(nn.Module):
         self.register_buffer("strength", torch.tensor(0.1))
 
     def generate(self, batch, latents=None):
-        latents = torch.randn(len(batch["label"]), 3) if latents is None else latents
-        return self.G(torch.cat([latents, F.one_hot(batch["label"], 4)], 1)[:, :, None, None])
+        labels = batch["label"]
+        latents = torch.randn(len(labels), 3, device=labels.device) if latents is None else latents
+        return self.G(torch.cat([latents, F.one_hot(labels, 4)], 1)[:, :, None, None])
 
     @divco.update("D", every=3)
     def r1(self, batch):
@@ -92,7 +92,7 @@ class FourUpdates(nn.Module):
 
     @divco.update("E", "G", every=2)
     def e(self, batch):
-        latents = torch.randn(ROWS, 3)
+        latents = torch.randn(ROWS, 3, device=batch["label"].device)
         F.mse_loss(self.E(self.generate(batch, latents)), latents).backward()
 
     def sample(self, batch):
@@ -100,12 +100,3 @@ class FourUpdates(nn.Module):
 
     def measure(self, batch, sample):
         return {"error": F.l1_loss(sample["image"], batch["image"])}
-
-
-def create():
-    torch.manual_seed(0)
-    return FourUpdates()
-
-
-if __name__ == "__main__":
-    divco.save_step(create(), {"image": torch.rand(ROWS, 1, SIDE, SIDE), "label": torch.arange(ROWS)}, sys.argv[1])

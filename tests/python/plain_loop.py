@@ -217,7 +217,7 @@ class Loop:
         return own["lr"] * factor * min(1, (number - start + 1) / max(1, warmup))
 
     def read_state(self):
-        """Returns all tensors by their names in a checkpoint. Call it last: it leaves optimizers in `eval()`."""
+        """Returns all tensors by their names in a checkpoint. Call it after `run`."""
         named = dict(self.step.named_parameters(remove_duplicate=False))
         state = dict(self.step.named_buffers(remove_duplicate=False)) | named
         state |= {f"shard{i}.{name}": all[i] for name, all in self.copies.items() for i in range(1, self.shards)}
@@ -230,7 +230,8 @@ class Loop:
         for optimizer in (optimizer for optimizer in self.own if hasattr(optimizer, "eval")):
             optimizer.eval()
             own = set(list_weights(optimizer))
-            state |= {f"{name}.average": weight.detach() for name, weight in named.items() if weight in own}
+            state |= {f"{name}.average": weight.detach().clone() for name, weight in named.items() if weight in own}
+            optimizer.train()
         return state
 
 

@@ -57,7 +57,8 @@ class Data(unittest.TestCase):
         [one] = _program.call("get", here.id, "--results", "here")["status"]["trials"]
         sweep = _program.call("get", sent.id, "--server", self.server)
         [other] = sweep["status"]["trials"]
-        self.assertIn("@sha256:", sweep["spec"]["trial"]["dataset"]["path"])
+        if isinstance(source, str):
+            self.assertIn("@sha256:", sweep["spec"]["trial"]["dataset"]["path"])
         self.assertEqual(one["checkpoint"]["weights_sha256"], other["checkpoint"]["weights_sha256"])
         self.assertLess(one["checkpoint"]["metrics"]["loss_fit"], 1e-4)
         self.assertLess(other["checkpoint"]["metrics"]["error"], 1e-4)

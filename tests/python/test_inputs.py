@@ -18,6 +18,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -85,6 +86,11 @@ class Distance(nn.Module):
         return (generated - self.target).square().mean((1, 2, 3))
 
 
+STEP_SOURCE = """
+import divco
+from torch import nn
+
+
 class Step(nn.Module):
     def __init__(self):
         super().__init__()
@@ -92,18 +98,18 @@ class Step(nn.Module):
 
     @divco.update("G")
     def g(self, batch):
-        return (self.G(batch["image"]) - batch["image"]).square()
+        return (self.G(batch["image"]) - VARIANT * batch["image"]).square()
 
     def sample(self, batch):
         return {"image": self.G(batch["image"])}
 
     def measure(self, batch, sample):
         return {"error": (sample["image"] - batch["image"]).abs()}
+"""
 
 
 def write_step(path, variant):
-    torch.manual_seed(variant)
-    divco.save_step(Step(), {"image": IMAGES}, path)
+    path.write_text(STEP_SOURCE.replace("VARIANT", "-1" if variant else "+1"))
 
 
 def create_features():
@@ -207,12 +213,13 @@ class Case:
     settings: dict
     others: tuple = ()  # the cases whose files the trial needs too
     is_damage: bool = False
+    suffix: str = ""  # what follows the path in the field
 
 
 PHOTOS = Case("dataset.path", "photos", images("cats", "dogs", changed={"dogs": 9}), FOLDER)
 LOOSE = Case("dataset.path", "photos", images("all", count=4, changed={}), FOLDER)
 TWO_DOMAINS = Case("dataset.path", "domains", images("trainA", "trainB", changed={"trainB": 9}), DOMAINS)
-STEP = Case("step", "own.step", write_step, TRIAL | {"dataset.name": "modes"})
+STEP = Case("step", "own.py", write_step, TRIAL | {"dataset.name": "modes"}, suffix=":Step")
 SPLIT = images("train/cats", "train/dogs", "test/cats", "test/dogs", count=20, changed={"test/dogs": 999})
 
 CASES = {
@@ -293,7 +300,8 @@ def create_project(folder, case, naming):
     trial = dict(case.settings)
     for other in case.others:
         other.write(folder / other.file, 0)
-        trial[other.field] = os.path.relpath(folder / other.file) if naming == "source" else other.file
+        file = os.path.relpath(folder / other.file) if naming == "source" else other.file
+        trial[other.field] = file + other.suffix
 
     is_table = case.field == "dataset.labels"
     path = folder / case.file
@@ -308,14 +316,15 @@ def create_project(folder, case, naming):
         return Project(path, trial), content
     if naming == "argument":
         project = write_project(folder, trial)
-        project.changes[case.field] = path.name if is_table else os.path.relpath(path)
+        project.changes[case.field] = path.name if is_table else os.path.relpath(path) + case.suffix
         return project, content
     if naming == "searched":
-        first = path.with_name(f"first-{path.name}")
+        first = path.with_name(f"first_{path.name}")
         case.write(first, 0)
-        return write_project(folder, trial, {case.field: {"values": [first.name, path.name]}}), content
+        values = [first.name + case.suffix, path.name + case.suffix]
+        return write_project(folder, trial, {case.field: {"values": values}}), content
     names = {"absolute": str(path), "variable": f"$PROJECTS/{folder.name}/{path.name}"}
-    return write_project(folder, trial | {case.field: names.get(naming, path.name)}), content
+    return write_project(folder, trial | {case.field: names.get(naming, path.name) + case.suffix}), content
 
 
 class Inputs:
@@ -337,6 +346,7 @@ class Inputs:
         os.chdir(cls.folder)
         os.mkdir("data")
         os.environ.update(DIVCO_CACHE=f"{cls.folder}/cache", DIVCO_DATA=f"{cls.folder}/data", PROJECTS=str(cls.folder))
+        os.environ.update(XDG_DATA_HOME=f"{cls.folder}/share", DIVCO_PYTHON=sys.executable)
         if cls.has_token is not None:
             cls.serve()
 
@@ -344,7 +354,7 @@ class Inputs:
     def serve(cls):
         """Starts a server. With a token, it doesn't read this user's folders, so the images have to be sent."""
         program = _program.find_program()
-        options = ["--results=results", "--devices=cpu:1", "--ready-file=ready"]
+        options = ["--results=results", "--devices=cpu:1", "--ready-file=ready", "--allow-code"]
         options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
         if cls.has_token:
             os.environ["DIVCO_TOKEN"] = subprocess.check_output([program, "token", "user"], text=True).strip()

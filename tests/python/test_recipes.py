@@ -7,11 +7,13 @@ import tempfile
 import unittest
 
 import divco
+import plain_loop
 import step_peer
 import torch
 from divco import losses, models, recipes
 from divco.recipes import networks
 from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
+from test_child import for_each
 
 ROWS = 16
 
@@ -89,83 +91,74 @@ def create_tokenizer():
     return step, draw_images("image", side=16)
 
 
-def write_rows(path, rows):
-    divco.write_pack(path, [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)])
+RECIPES = [
+    create_classes,
+    create_pairs,
+    create_cycle,
+    create_diverse_cycle,
+    create_stylegan2,
+    create_r3gan,
+    create_super_resolution,
+    create_tokenizer,
+]
 
 
-def save(create):
-    """Writes the files that RecipeGpuTests trains."""
-    torch.manual_seed(0)
-    step, rows = create()
-    write_rows("rows.pack", rows)
-    divco.save_step(step, {name: tensor[:4] for name, tensor in rows.items()}, "recipe.step")
+def paper(module, draw, *names):
+    def create():
+        return module.Step(), draw(*names)
+
+    create.__name__ = module.__name__.removeprefix("papers.")
+    return create
+
+
+PAPERS = [
+    *(paper(module, draw_labelled) for module in (acgan, biggan, dcgan, stylegan2, wgan_gp)),
+    *(paper(module, draw_images, "input", "target") for module in (pix2pix, spade)),
+    paper(cyclegan, draw_images, "a", "b"),
+]
 
 
 class Comparison(unittest.TestCase):
-    def setUp(self):
+    def check(self, create):
         torch.manual_seed(0)
-
-    def compare(self, step, rows, steps=2):
+        _, rows = create()
         with tempfile.TemporaryDirectory() as folder:
             source = f"{folder}/rows.pack"
-            write_rows(source, rows)
-            errors, sensitivity = step_peer.compare(step, source, rows=rows, steps=steps, batch_size=8, workers=(2,))
-        print(f"{self.id()}: {errors}; PyTorch's own sensitivity: {sensitivity}")
-        for error, own in zip(errors, sensitivity):
+            divco.write_pack(source, [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)])
+            steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
+            settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
+            found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)
+        print(f"{self.id()}: {found.errors}; sensitivity: {found.sensitivity}")
+        for error, own in zip(found.errors, found.sensitivity):
             self.assertLess(error, max(1e-4, 10 * own))
 
 
+@for_each(RECIPES)
 class Recipes(Comparison):
-    def test_classes(self):
-        self.compare(*create_classes())
-
-    def test_pairs(self):
-        self.compare(*create_pairs())
-
-    def test_cycle(self):
-        self.compare(*create_cycle())
-
-    def test_diverse_cycle(self):
-        torch.manual_seed(1)  # with 0, the last bits of the weights change the gradients by 2%, which would hide errors
-        self.compare(*create_diverse_cycle())
-
-    def test_stylegan2(self):
-        self.compare(*create_stylegan2(), steps=5)
-
-    def test_r3gan(self):
-        self.compare(*create_r3gan())
-
-    def test_super_resolution(self):
-        self.compare(*create_super_resolution())
-
-    def test_tokenizer(self):
-        self.compare(*create_tokenizer())
+    pass
 
 
+@for_each(PAPERS)
 class Papers(Comparison):
-    def test_acgan(self):
-        self.compare(acgan.Step(), draw_labelled())
+    pass
 
-    def test_biggan(self):
-        self.compare(biggan.Step(), draw_labelled())
 
-    def test_cyclegan(self):
-        self.compare(cyclegan.Step(), draw_images("a", "b"))
+@for_each(RECIPES + PAPERS)
+class Devices(unittest.TestCase):
+    """Steps must create their tensors on the batch's device. Here, all others land on the device meta."""
 
-    def test_dcgan(self):
-        self.compare(dcgan.Step(), draw_labelled())
-
-    def test_pix2pix(self):
-        self.compare(pix2pix.Step(), draw_images("input", "target"))
-
-    def test_spade(self):
-        self.compare(spade.Step(), draw_images("input", "target"))
-
-    def test_stylegan2(self):
-        self.compare(stylegan2.Step(), draw_labelled())
-
-    def test_wgan_gp(self):
-        self.compare(wgan_gp.Step(), draw_labelled())
+    def check(self, create):
+        step, rows = create()
+        batch = {name: tensor[:4] for name, tensor in rows.items()} | {"step": torch.tensor(0.0)}
+        loop = plain_loop.Loop(step, steps=1, shards=1)
+        with torch.device("meta"):
+            results = [getattr(step, update)(dict(batch)) for update in loop.updates]
+            with torch.no_grad():
+                results += [getattr(step, after)(batch["step"]) for after in loop.afters]
+                sample = step.sample(batch) if hasattr(step, "sample") else {}
+                results += [sample, step.measure(batch, sample) if hasattr(step, "measure") else {}]
+        self.assertFalse(any(tensor.is_meta for tensor in plain_loop.flatten(results) if tensor is not None))
+        self.assertTrue(all(len(tensor) == 4 for tensor in sample.values()))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,89 @@
+"""Steps that kill their own processes at fixed points, for StepKillTests. A file records each kill."""
+
+import os
+import pathlib
+import random
+import signal
+import threading
+import time
+
+import torch
+from four_updates import SIDE, FourUpdates
+
+PATIENCE_SECONDS = 120
+
+
+def claim(name):
+    """Returns True in the first process that asks. It writes its id into the file of this name."""
+    own = pathlib.Path(f"{name}.{os.getpid()}")
+    own.write_text(str(os.getpid()))
+    try:
+        os.link(own, name)
+    except FileExistsError:
+        return False
+    return True
+
+
+def kill_once(name, process):
+    if claim(name):
+        os.kill(process, signal.SIGKILL)
+
+
+def wait_until_idle(process):
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[0] != "S":
+        assert time.monotonic() < deadline, f"process {process} still computes"
+        time.sleep(0.01)
+
+
+class RandomImages(torch.utils.data.Dataset):
+    def __init__(self, kills):
+        self.kills = kills
+
+    def __len__(self):
+        return 20
+
+    def __getitem__(self, row):
+        if self.kills and os.path.exists("loader-is-due"):
+            kill_once("killed-loader", os.getpid())
+        image = torch.sin(torch.arange(SIDE * SIDE) * (row + 1) / 100).view(1, SIDE, SIDE)
+        return image.roll(random.randrange(4), 1) + 0.1 * torch.randn_like(image), row % 4
+
+
+class Killed(FourUpdates):
+    """With `kills`, a loader dies after step 2, a child in step 5, and another during an exchange of step 7."""
+
+    def __init__(self, kills=False):
+        super().__init__()
+        self.kills = kills
+
+    def load_data(self):
+        return RandomImages(self.kills)
+
+    def g(self, batch):
+        terms = super().g(batch)
+        if self.kills:
+            self.strike(int(batch["step"]))
+        return terms
+
+    def strike(self, step):
+        if step == 2:
+            claim("loader-is-due")
+        elif step == 5:
+            kill_once("killed-child", os.getpid())
+        elif step == 7 and not os.path.exists("killed-in-exchange") and not claim("first-in-exchange"):
+            # Once the first child is idle, its server waits in the exchange for this one's gradients.
+            first = int(pathlib.Path("first-in-exchange").read_text())
+            if first != os.getpid() and claim("killed-in-exchange"):
+                wait_until_idle(first)
+                os.kill(first, signal.SIGKILL)
+
+
+class Hanging(Killed):
+    """Never returns from step 3, so it can't see that its socket has closed."""
+
+    def g(self, batch):
+        if batch["step"] == 3:
+            claim("hangs")
+            threading.Event().wait()
+        return super().g(batch)

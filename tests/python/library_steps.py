@@ -1,0 +1,126 @@
+"""Steps with tiny models of the real libraries, written as their own guides do."""
+
+import divco
+import torch
+from torch import nn
+from torch.nn import functional as F
+
+WORDS = 50
+
+
+class Photos(torch.utils.data.Dataset):
+    """Pillow's images of different sizes, with torchvision's random transforms."""
+
+    def __init__(self):
+        from torchvision.transforms import v2
+
+        self.to_image = v2.ToPILImage()
+        self.transform = v2.Compose(
+            [
+                v2.RandomResizedCrop(8),
+                v2.RandomHorizontalFlip(),
+                v2.RandAugment(),
+                v2.ColorJitter(0.2, 0.2, 0.2, 0.1),
+                v2.ToImage(),
+                v2.ToDtype(torch.float32, scale=True),
+                v2.RandomErasing(),
+                v2.Normalize([0.5] * 3, [0.5] * 3),
+            ]
+        )
+
+    def __len__(self):
+        return 8
+
+    def __getitem__(self, row):
+        pixels = torch.rand(3, 12 + row, 16, generator=torch.Generator().manual_seed(row))
+        return {"image": self.transform(self.to_image(pixels)), "label": row % 2}
+
+
+class Classifier(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.network = nn.Sequential(nn.Conv2d(3, 4, 3, bias=False), nn.BatchNorm2d(4), nn.Flatten(), nn.Linear(144, 2))
+
+    def load_data(self):
+        return Photos()
+
+    def create_optimizers(self):
+        sgd = torch.optim.SGD(self.parameters(), 0.05, momentum=0.9, nesterov=True)
+        return sgd, torch.optim.lr_scheduler.MultiStepLR(sgd, [3])
+
+    @divco.update("network")
+    def fit(self, batch):
+        logits = self.network(batch["image"])
+        return {"CE": F.cross_entropy(logits, batch["label"]), "accuracy": logits.argmax(1) == batch["label"]}
+
+
+class Diffusion(nn.Module):
+    optimizers = {"unet": {"type": "adamw", "lr": 1e-3, "beta1": 0.9, "epsilon": 1e-5, "average": 0.99}}
+
+    def __init__(self):
+        import diffusers
+
+        super().__init__()
+        self.unet = diffusers.UNet2DModel(
+            sample_size=8,
+            block_out_channels=(8, 16),
+            down_block_types=("DownBlock2D", "AttnDownBlock2D"),
+            up_block_types=("AttnUpBlock2D", "UpBlock2D"),
+            layers_per_block=1,
+            norm_num_groups=4,
+            dropout=0.1,
+        )
+        self.scheduler = diffusers.DDPMScheduler(100)
+
+    def load_data(self):
+        return Photos()
+
+    @divco.update("unet", clip=1.0)
+    def fit(self, batch):
+        images = batch["image"]
+        noise = torch.randn_like(images)
+        times = torch.randint(100, [len(images)], device=images.device)
+        return F.mse_loss(self.unet(self.scheduler.add_noise(images, noise, times), times).sample, noise)
+
+    def sample(self, batch):
+        images = torch.randn_like(batch["image"])
+        self.scheduler.set_timesteps(2)
+        for time in self.scheduler.timesteps:
+            images = self.scheduler.step(self.unet(images, time).sample, time, images).prev_sample
+        return {"image": images}
+
+
+class Sentences(torch.utils.data.Dataset):
+    def __len__(self):
+        return 8
+
+    def __getitem__(self, row):
+        return {"tokens": (torch.arange(8) * (row + 1) + torch.randint(WORDS, ())) % WORDS}
+
+
+class Lora(nn.Module):
+    """An adapter in float32 on a frozen Llama in bf16, with checkpointing."""
+
+    def __init__(self):
+        import peft
+        import transformers
+
+        super().__init__()
+        sizes = {"hidden_size": 32, "intermediate_size": 64, "num_hidden_layers": 2, "num_attention_heads": 2}
+        base = transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=WORDS, use_cache=False, **sizes))
+        base.bfloat16().gradient_checkpointing_enable({"use_reentrant": False})
+        adapter = peft.LoraConfig(r=2, lora_dropout=0.1, target_modules=["q_proj", "v_proj"])
+        self.model = peft.get_peft_model(base, adapter)
+
+    def load_data(self):
+        return Sentences()
+
+    def create_optimizers(self):
+        import transformers
+
+        adamw = torch.optim.AdamW([weight for weight in self.parameters() if weight.requires_grad], 1e-2)
+        return transformers.get_cosine_schedule_with_warmup(adamw, 1, 10)
+
+    @divco.update("model", clip=1.0)
+    def fit(self, batch):
+        return self.model(input_ids=batch["tokens"], labels=batch["tokens"]).loss
