@@ -1,8 +1,10 @@
 """Measures the processor time of a step in `divco run`, beside the same networks in eager PyTorch. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py own|residual|unet [ROUNDS]
+    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py own
+    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py residual|unet [ROUNDS]
 
 Each side has one thread and its own defaults, and is paused while the other one runs.
+`own` measures two whole intervals between default checkpoints, with their audits, samples and metrics.
 """
 
 import contextlib
@@ -28,24 +30,32 @@ from torchvision.utils import save_image
 
 STEPS = 8
 WARM_UP = 3
+INTERVAL = 200  # the default of checkpoint.every
+TURN = 20  # divco's steps between two measurements of PyTorch
 PATIENCE_SECONDS = 600
-PLAIN_GAN = ["objective=none", "extra_code=false", "model={generator: generator.pt2, discriminator: discriminator.pt2}"]
+PLAIN_GAN = [
+    "checkpoint.every=10000",
+    "objective=none",
+    "extra_code=false",
+    "model={generator: generator.pt2, discriminator: discriminator.pt2}",
+]
 
 
-def prepare_own(batch_size=4):
-    """The recipe for super-resolution from 32 to 128 pixels, with EDSR's width and depth and a discriminator.
-
-    Like the next two functions, it writes divco's files, and returns the trial's fields and PyTorch's step.
-    """
+def create_own():
+    """The recipe for super-resolution from 32 to 128 pixels, with EDSR's width and depth and a discriminator."""
     layers = []
     for inputs, outputs in ((3, 64), (64, 128), (128, 256)):
         layers += [nn.utils.spectral_norm(nn.Conv2d(inputs, outputs, 4, 2, 1)), nn.LeakyReLU(0.2)]
-    step = SuperResolution(Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
+    return SuperResolution(Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
+
+
+def prepare_own(batch_size=4):
+    """Like the next two functions, it writes divco's files, and returns the trial's fields and PyTorch's step."""
+    step = create_own()
     rows = [{"input": torch.rand(3, 32, 32), "target": torch.rand(3, 128, 128)} for _ in range(64)]
     batch = torch.utils.data.default_collate(rows[:batch_size])
     divco.write_pack("rows", rows, held_out=1)
-    divco.save_step(step, batch, "own.step")
-    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4) for network in (step.G, step.D)}
+    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network in (step.G, step.D)}
     averages = [weight.detach().clone() for weight in step.G.parameters()]
 
     def train():
@@ -54,10 +64,10 @@ def prepare_own(batch_size=4):
             network.requires_grad_(True).zero_grad()
             sum(step.weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
             optimizers[network].step()
-        for average, weight in zip(averages, step.G.parameters()):
-            average.lerp_(weight.detach(), 0.001)
+        with torch.no_grad():
+            torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
 
-    return ["task=tensors", "step=own.step", f"batch_size={batch_size}"], train
+    return ["task=tensors", f"step={os.path.abspath(__file__)}:create_own", f"batch_size={batch_size}"], train
 
 
 def prepare_residual(batch_size=16):
@@ -126,7 +136,7 @@ class Run:
     """A `divco run` with all its processes."""
 
     def __init__(self, fields):
-        common = ["shards.data=1", "steps=10000", "checkpoint.every=10000", "report_every=1", "metric.name=loss_g"]
+        common = ["shards.data=1", "steps=10000", "report_every=1", "metric.name=loss_g"]
         changes = [f"--set={field}" for field in [*fields, *common]]
         sweep = "{name: steps, dataset: {name: image-folder, path: rows}}"
         command = [find_program(), "run", sweep, "--devices", "cpu:1", *changes]
@@ -141,8 +151,19 @@ class Run:
         self.send(signal.SIGSTOP)
         return seconds / (last - first)
 
+    def train(self, until):
+        """Trains up to a step. Returns the step that it has reached, its processor seconds, and its elapsed seconds."""
+        start = self.read_seconds()
+        began = time.monotonic()
+        self.send(signal.SIGCONT)
+        reached = self.wait_for(until)
+        self.send(signal.SIGSTOP)
+        return reached, self.read_seconds() - start, time.monotonic() - began
+
     def count_steps(self):
-        return sum(file.read_text().count("\n") for file in pathlib.Path().glob("results/*/trials/0/metrics.jsonl"))
+        files = pathlib.Path().glob("results/*/trials/0/metrics.jsonl")
+        lines = [line for file in files for line in file.read_text().split("\n")[:-1]]
+        return max((json.loads(line)["step"] for line in lines[-2:]), default=0)
 
     def wait_for(self, step):
         deadline = time.monotonic() + PATIENCE_SECONDS
@@ -163,21 +184,45 @@ class Run:
             os.kill(id, number)
 
 
+def compare_steps(run, train, rounds):
+    ours, theirs = zip(*[(run.measure(STEPS), measure_eager(train, STEPS)) for _ in range(rounds)])
+    ratio = statistics.median(one / other for one, other in zip(ours, theirs))
+    return {"step_seconds": ours, "pytorch_step_seconds": theirs, "ratio": ratio}
+
+
+def compare_interval(run, train):
+    """Measures as many steps as lie between two checkpoints, so that they include exactly one."""
+    first = run.count_steps()
+    ours = elapsed = 0
+    theirs = []
+    for until in range(first + TURN, first + INTERVAL + 1, TURN):
+        last, seconds, wall_seconds = run.train(until)
+        ours += seconds
+        elapsed += wall_seconds
+        theirs.append(measure_eager(train, WARM_UP))
+    count = last - first
+    eager = statistics.mean(theirs)
+    times = {"step_seconds": ours / count, "elapsed_step_seconds": elapsed / count, "pytorch_step_seconds": eager}
+    return {"steps": [first, last], **times, "ratio": ours / count / eager}
+
+
 def main(name, rounds=3):
     torch.set_num_threads(1)
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
-        os.environ["DIVCO_CACHE"] = f"{folder}/cache"
+        os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
         fields, train = {"own": prepare_own, "residual": prepare_residual, "unet": prepare_unet}[name]()
         run = Run(fields)
         try:
             run.measure(WARM_UP)
             measure_eager(train, WARM_UP)
-            ours, theirs = zip(*[(run.measure(STEPS), measure_eager(train, STEPS)) for _ in range(rounds)])
+            if name == "own":
+                for _ in range(2):  # the first interval has the audits of steps 8 to 128
+                    print(json.dumps(compare_interval(run, train)), flush=True)
+            else:
+                print(json.dumps(compare_steps(run, train, rounds)))
         finally:
             run.send(signal.SIGKILL)
             run.process.wait()
-    ratio = statistics.median(one / other for one, other in zip(ours, theirs))
-    print(json.dumps({"step_seconds": ours, "pytorch_step_seconds": theirs, "ratio": ratio}))
 
 
 if __name__ == "__main__":

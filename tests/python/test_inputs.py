@@ -346,7 +346,7 @@ class Inputs:
         os.chdir(cls.folder)
         os.mkdir("data")
         os.environ.update(DIVCO_CACHE=f"{cls.folder}/cache", DIVCO_DATA=f"{cls.folder}/data", PROJECTS=str(cls.folder))
-        os.environ.update(XDG_DATA_HOME=f"{cls.folder}/share", DIVCO_PYTHON=sys.executable)
+        os.environ.update(DIVCO_STEPS=f"{cls.folder}/steps", DIVCO_PYTHON=sys.executable)
         if cls.has_token is not None:
             cls.serve()
 

@@ -107,9 +107,8 @@ public sealed class PythonPackageTests
     }
 
     [Theory]
-    [InlineData("Saving")]
     [InlineData("AgainstPyTorch")]
-    public async Task An_own_step_trains_as_it_was_written_or_is_refused(string tests)
+    public async Task An_own_step_trains_as_in_PyTorch(string tests)
     {
         await using var scenario = new Scenario();
         GivePyTorchOurKernels(scenario);
@@ -118,10 +117,10 @@ public sealed class PythonPackageTests
 
     [Theory]
     [Trait("speed", "long")]
-    [InlineData("Idioms")]
+    [InlineData("OwnData")]
     [InlineData("Settings")]
     public Task So_do_other_steps_and_settings(string tests) =>
-        An_own_step_trains_as_it_was_written_or_is_refused(tests);
+        An_own_step_trains_as_in_PyTorch(tests);
 
     [Fact]
     [Trait("speed", "long")]
@@ -152,6 +151,25 @@ public sealed class PythonPackageTests
     {
         await using var scenario = new Scenario();
         await Run(scenario, "test_losses.py", tests);
+    }
+
+    [Fact]
+    public async Task Recipes_and_published_GANs_create_their_tensors_on_the_device_of_the_batch()
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_recipes.py", "Devices");
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("Libraries")]
+    [InlineData("Lightning")]
+    public async Task Steps_with_the_real_libraries_train_as_in_PyTorch_or_get_a_warning(string tests)
+    {
+        Python.Require("torchvision", "diffusers", "transformers", "peft", "lightning");
+        await using var scenario = new Scenario();
+        GivePyTorchOurKernels(scenario);
+        await Run(scenario, "test_libraries.py", tests);
     }
 
     [Theory]

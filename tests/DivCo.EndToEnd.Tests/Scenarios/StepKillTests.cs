@@ -1,48 +1,75 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the step of tests/python/four_updates.py, and are killed between its four updates.</summary>
+/// <summary>Real servers train the steps of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
+[Trait("speed", "long")]
 public sealed class StepKillTests
 {
-    /// <summary>Step 12 has all four updates, and GPUs replay it as a graph. An own step counts as 16 updates.</summary>
+    /// <summary>Step 12 has all four updates. A user's step counts as 16 updates.</summary>
     private const int FirstUpdate = 12 * 16;
 
+    /// <summary>The files in which the step records its kills.</summary>
+    private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
+
     [Theory]
-    [InlineData(false, false)]
-    [InlineData(true, false)]
-    [InlineData(true, true)]
-    [Trait("speed", "long")]
-    public async Task Three_workers_give_the_hash_of_one_although_two_are_killed_within_a_step(
-        bool onGpus,
-        bool withGraphs
-    )
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Any_workers_give_the_hash_of_one_although_children_loaders_and_servers_are_killed(bool onGpus)
     {
-        await using var scenario = new Scenario();
+        await using var scenario = CreateScenario();
         if (onGpus)
         {
+            Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
             scenario.UseNullGpus(3);
+            scenario.Environment["DIVCO_PYTHON"] = NullGpus.Python;
         }
 
         await Serve("north", gpu: 0, kill: null);
-        var alone = await Train(scenario, "workers: 1, cuda_graphs: false");
+        var alone = await Train("workers: 1, loaders: 0", kills: false);
 
-        var east = await Serve("east", gpu: 1, $"device=east/,update={FirstUpdate + 1},phase=after_first_chunk");
+        var east = await Serve("east", gpu: 1, kill: null);
+        Assert.Equal(alone, await Train("workers: 2, loaders: 1", kills: true));
+        Assert.All(_kills, kill => Assert.True(File.Exists(Path.Combine(scenario.Folder, kill)), kill));
+
+        await east.Stop();
+        var south = await Serve("south", gpu: 1, $"device=south/,update={FirstUpdate + 1},phase=after_first_chunk");
         var west = await Serve("west", gpu: 2, $"device=west/,update={FirstUpdate + 2},phase=after_commit");
-        var graphs = withGraphs ? "true" : "false";
-        Assert.Equal(alone, await Train(scenario, $"workers: 3, elastic: {{min: 1, max: 3}}, cuda_graphs: {graphs}"));
-        Assert.Equal(128 + (int)Signal.Kill, await east.Process.WaitForExit());
+        Assert.Equal(alone, await Train("workers: 3, loaders: 2, elastic: {min: 1, max: 3}", kills: false));
+        Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
+        await WaitForEndOfChildren(scenario);
 
         Task<Server> Serve(string name, int gpu, string? kill) =>
-            scenario.Server(name, kill: kill, options: onGpus ? ["--devices", $"cuda:{gpu}"] : []);
+            scenario.Server(name, kill: kill, options: ["--allow-code", "--devices", onGpus ? $"cuda:{gpu}" : "cpu:1"]);
+
+        async Task<Hashes> Train(string resources, bool kills)
+        {
+            var sweep = await Submit(scenario, "Killed", resources, kills);
+            return Hashes.From(await sweep.WaitForSuccess());
+        }
     }
 
-    private static async Task<Hashes> Train(Scenario scenario, string resources)
+    [Fact]
+    public async Task A_hanging_child_and_its_loaders_end_with_their_killed_server()
     {
-        var step = Path.Combine(
-            Installation.Repository,
-            "tests/DivCo.Training.Tests/Tasks/Exported/Networks/four-updates.step"
-        );
-        var sweep = await scenario.Submit(
+        await using var scenario = CreateScenario();
+        var server = await scenario.Server("only", options: "--allow-code");
+        await Submit(scenario, "Hanging", "workers: 1, loaders: 2", kills: false);
+        var sign = Path.Combine(scenario.Folder, "hangs");
+        await Deadline.Until("the step to hang", () => File.Exists(sign), Deadline.Training);
+        Assert.Equal(3, ListChildren(scenario).Count);
+
+        await server.Kill();
+        await WaitForEndOfChildren(scenario);
+    }
+
+    private static Scenario CreateScenario()
+    {
+        Python.Require("torch");
+        return new() { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+    }
+
+    private static Task<SweepDriver> Submit(Scenario scenario, string step, string resources, bool kills) =>
+        scenario.Submit(
             $$"""
             apiVersion: divco/v1
             kind: Sweep
@@ -51,13 +78,23 @@ public sealed class StepKillTests
               metric: {name: loss_g}
               resources: { {{resources}} }
               trial:
-                step: {{step}}
-                dataset: {name: modes}
+                step: {{Installation.Repository}}/tests/python/killed_steps.py:{{step}}
+                arguments: {kills: {{(kills ? "true" : "false")}} }
+                dataset: {name: python}
                 batch_size: 6
                 shards: {data: 3}
                 steps: 16
             """
         );
-        return Hashes.From(await sweep.WaitForSuccess());
-    }
+
+    /// <summary>Returns the children and their loaders, which have the same command line.</summary>
+    private static IReadOnlyList<int> ListChildren(Scenario scenario) =>
+        scenario.Processes.Running(Path.GetFileName(scenario.Environment["DIVCO_PYTHON"]), "-u");
+
+    private static Task WaitForEndOfChildren(Scenario scenario) =>
+        Deadline.Until(
+            "all children and loaders to end",
+            () => ListChildren(scenario).Count == 0,
+            instead: () => $"these are left: {string.Join(", ", ListChildren(scenario))}"
+        );
 }
