@@ -119,8 +119,7 @@ public sealed class PythonPackageTests
     [Trait("speed", "long")]
     [InlineData("OwnData")]
     [InlineData("Settings")]
-    public Task So_do_other_steps_and_settings(string tests) =>
-        An_own_step_trains_as_in_PyTorch(tests);
+    public Task So_do_other_steps_and_settings(string tests) => An_own_step_trains_as_in_PyTorch(tests);
 
     [Fact]
     [Trait("speed", "long")]

@@ -4,7 +4,6 @@ using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.OwnStep;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Tests.Torch;
@@ -26,7 +25,6 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("pix2pix", Precision.Tf32)]
     [InlineData("cross cycle", Precision.Float32)]
     [InlineData("cycle", Precision.Bf16)]
-    [InlineData("own step", Precision.Float32)]
     [InlineData("projection", Precision.Bf16)]
     [InlineData("modulated", Precision.Float32)]
     [InlineData("modulated", Precision.Bf16)]
@@ -165,7 +163,6 @@ public sealed class GpuTrainingTests : NullGpuTest
                 },
                 TestTrials.Modes
             ),
-            "own step" => (StepTrials.Config(steps: 2, dataShards), TestTrials.Modes),
             "projection" or "modulated" => ShapedTrials.Create(name, 32, dataShards),
             "BicycleGAN" => (pairs, PairedTrials.Waves),
             "pix2pix" => (pairs.With(NetworkArchitecture.Pix2Pix), PairedTrials.Waves),
