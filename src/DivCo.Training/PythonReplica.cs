@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Export;
 using DivCo.Training.Python;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
@@ -57,6 +58,17 @@ public sealed class PythonReplica : Replica
     private protected override long TensorBytes => _state.Files.Bytes;
 
     public override string Sha256() => _state.Files.Sha256(Updates);
+
+    /// <summary>Calls the step's methods <c>sample</c> and <c>measure</c> once, with the current weights. The state stays the same.</summary>
+    /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
+    /// <returns>The findings, and a warning if <c>measure</c> gets training rows.</returns>
+    /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
+    /// <exception cref="DatasetException">The first row is damaged.</exception>
+    public (StepProbe Probe, string? Warning) CheckSamples(Dataset? heldOut, CancellationToken cancel)
+    {
+        using var samples = new StepSamples(this, heldOut, cancel);
+        return samples.Check();
+    }
 
     internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
 

@@ -160,7 +160,7 @@ public sealed class MalformedFileTests : IDisposable
                 HasStep = true,
             };
             var source = BatchSource.For(FolderReport.Open(request, withPixels: true).Images);
-            Array.ForEach(source.ReadRow(1), tensor => tensor.Dispose());
+            source.ReadRow(1);
         }
     }
 

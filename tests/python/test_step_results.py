@@ -10,12 +10,13 @@ import pathlib
 import shutil
 import subprocess
 import unittest
+import warnings
 
 import divco
 import numpy as np
 import PIL.Image
 import torch
-from divco import _program
+from divco import _program, _weights
 from test_inputs import write_project
 from test_run import PNG, InFolder, write_images
 from torch import nn
@@ -39,6 +40,7 @@ class Restoring(nn.Module):
         self.G.register_buffer("prime", torch.tensor(2**31 - 1))
         self.gain = nn.Parameter(torch.ones(()))
         self.features = nn.Conv2d(3, 2, 4, 4).requires_grad_(False)
+        self.features.load_state_dict({"weight": torch.linspace(-0.2, 0.2, 96).view(2, 3, 4, 4), "bias": torch.ones(2)})
         self.shift = divco.number("shift", 0.0)
 
     @divco.update("G", "gain")
@@ -116,6 +118,51 @@ class Vocoder(nn.Module):
         return {"error": (sample["wave"] - batch["wave"]).abs()}
 
 
+class Adapter(nn.Module):
+    def __init__(self, base):
+        super().__init__()
+        self.base = nn.Parameter(torch.load(base), requires_grad=False)
+        self.gain = nn.Parameter(torch.zeros((), dtype=torch.bfloat16))
+        self.tied = self.gain
+        self.level = 0
+
+    def forward(self, labels):
+        noise = (torch.randn(len(labels), 192) @ self.base).view(-1, 3, 8, 8)
+        return labels.view(-1, 1, 1, 1) - 0.5 + noise * (0.002 + self.gain)
+
+    def get_extra_state(self):
+        return self.level
+
+    def set_extra_state(self, state):
+        self.level = state
+
+
+class Adapting(nn.Module):
+    """Has its own Dataset, a large frozen tensor from a file, a tied weight in bf16, and extra state."""
+
+    def __init__(self, base):
+        super().__init__()
+        self.G = Adapter(base)
+
+    def load_data(self):
+        rows = [(0.03 * torch.randn(3, 8, 8) + row % 2 - 0.5, row % 2) for row in range(32)]
+        return divco.Data(rows[:16], held_out=rows[16:])
+
+    @divco.update("G")
+    def g(self, batch):
+        return (self.G(batch["label"]) - batch["image"]).square()
+
+    @divco.after("g")
+    def count(self, step):
+        self.G.level += 1
+
+    def sample(self, batch):
+        return {"image": self.G(batch["label"])}
+
+    def measure(self, batch, sample):
+        return {"level": self.G.level}
+
+
 def run(source, step, **settings):
     devices = None if "server" in settings else "cpu:1"
     return divco.run(source, step=step, **{"devices": devices, "progress": False} | SMALL | settings)
@@ -155,10 +202,6 @@ class FirstStep(InFolder):
         best = run(write_images("pairs", *PAIRS), step).best
         self.assertEqual(best.picture().png[:4], PNG)
 
-        # The checkpoint is enough.
-        for file in pathlib.Path("results/.divco").rglob("*"):
-            if file.suffix in (".step", ".pt2"):
-                file.unlink()
         trained = load(best)
         self.assert_trained(step.G, trained.G)
         self.assertEqual((trained.G.prime, trained.G[1].num_batches_tracked), (step.G.prime, 4))
@@ -190,12 +233,16 @@ class Commands(InFolder):
         self.assertRaisesRegex(ValueError, "--real", _program.call, "evaluate", best.id, "--real")
 
         names = {file.name for file in best.export("exported")}
-        self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "README.md"})
+        self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "frozen.json", "README.md"})
         network = Restoring().G
         best.load_into(G=network)
         torch.testing.assert_close(network.state_dict(), load(best).G.state_dict(), atol=0, rtol=0)
         self.assertRaisesRegex(ValueError, "whole step", best.load_into, network)
         self.assertRaisesRegex(ValueError, "no D.*are G", best.load_into, D=network)
+
+        PIL.Image.new("RGB", (21, 13)).save("odd.png")
+        best.generate("sized", input="odd.png", size="input")
+        self.assertEqual(PIL.Image.open("sized/target/odd.png").size, (21, 13))
 
         table = command("get", sweep.id)
         self.assertRegex(table, "psnr.*loss_f")
@@ -239,13 +286,35 @@ class Commands(InFolder):
         for name, expected in trained.sample({"mel": mel}).items():
             torch.testing.assert_close(torch.tensor(np.load(f"out/{name}/0000.npy")), expected[0])
 
-        divco.write_pack("voices/test.pack", [{"mel": torch.randn(20, 31)}])
-        self.assertRaisesRegex(RuntimeError, "20, 30.*20, 31", best.generate, input="voices/test.pack")
-        self.assertRaisesRegex(ValueError, "20, ?31", run, "voices", Vocoder())
+        divco.write_pack("other.pack", [{"wave": torch.randn(1, 480)}])
+        self.assertRaisesRegex(RuntimeError, "no 'mel'.*wave", best.generate, input="other.pack")
+
+    def test_a_dataset_with_labels_and_an_adapter(self):
+        torch.save(torch.randn(192, 192), "base.pt")
+        best = run(None, Adapting, arguments={"base": os.path.abspath("base.pt")}).best
+        self.assertEqual(best.metrics["level"], 4)
+        self.assertLess(best.metrics["fit_gap"], 0.2)
+        self.assertEqual(best.generate().png, best.picture().png)
+        metrics = _program.call("evaluate", best.id)["metrics"]
+        self.assertEqual(metrics, {name: best.metrics[name] for name in metrics})
+        self.assertLessEqual({"level", "image_distance", "diversity"}, metrics.keys())
+
+        best.export("exported")
+        stored = _weights._read_file(pathlib.Path("exported/G.safetensors"))
+        self.assertEqual({name: one.dtype for name, one in stored.items()}, dict.fromkeys(("gain", "tied"), torch.bfloat16))
+        step = Adapting("base.pt")
+        with warnings.catch_warnings():
+            warnings.simplefilter("error")
+            best.load_into(step)
+        self.assertNotEqual(step.G.gain, 0)
+
+        torch.save(torch.randn(192, 192), "base.pt")
+        self.assertWarnsRegex(UserWarning, "frozen.*base", best.load_into, G=Adapting("base.pt").G)
+        self.assertRaisesRegex(RuntimeError, "frozen.*G.*base", best.generate)
+        self.assertRaisesRegex(RuntimeError, "weight.*gain", best.load_into, G=nn.Linear(1, 1))
 
     def test_plan_and_verify(self):
-        divco.save_step(Sampling(), {"image": torch.randn(1, 1, 32, 32), "label": torch.tensor([0])}, "own.step")
-        trial = MODES["trial"] | SMALL | {"step": os.path.abspath("own.step"), "shards": {"data": 4}}
+        trial = MODES["trial"] | SMALL | {"step": f"{os.path.abspath(__file__)}:Sampling", "shards": {"data": 4}}
         sweep = write_project(pathlib.Path.cwd(), trial).source
         plan = _program.call("plan", sweep, "--devices=1")
         self.assertGreater(plan["disk_bytes"], 0)
@@ -310,16 +379,12 @@ class HeldOutRows(InFolder):
         self.assertEqual(one.metrics | {"samples_per_s": 0}, two.metrics | {"samples_per_s": 0})
         self.assertEqual(one.picture(), two.picture())
 
-    def test_other_rows_reuse_the_weights_but_not_the_metrics(self):
+    def test_other_rows_give_other_metrics(self):
         step = Restoring()
         first = run(write_images("pairs", *PAIRS), step).best
-        again = run("pairs", step, name="again").best
-        self.assertEqual((again.value, again.picture()), (first.value, first.picture()))
-        self.assertIn(first.id, command("why", again.id))
-
         shutil.copy("pairs/testA/0.png", "pairs/testB/0.png")
         changed = run("pairs", step).best
-        self.assertRegex(command("why", changed.id), f"{first.id}|{again.id}")
+        self.assertEqual(changed.weights_sha256, first.weights_sha256)
         self.assertNotEqual(changed.value, first.value)
         self.assertAlmostEqual(changed.value, measure_folder(load(changed), "test"), places=4)
 

@@ -75,18 +75,18 @@ public abstract class BatchSource
     }
 
     /// <summary>Returns a row with the centre crop, not mirrored. A shorter stream starts again after its last row.</summary>
-    /// <returns>Host tensors [1, ...] in the order of <see cref="Fields"/>.</returns>
+    /// <returns>The bytes of each of the <see cref="Fields"/>.</returns>
     /// <exception cref="DatasetException">The row is damaged.</exception>
-    internal Tensor[] ReadRow(int index)
+    internal byte[][] ReadRow(int index)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)index, (uint)Count, nameof(index));
-        return Read(rows: 1, (_, row) =>
+        byte[][] buffers = [.. Fields.Select(field => new byte[field.Bytes])];
+        for (var stream = 0; stream < _counts.Length; stream++)
         {
-            for (var stream = 0; stream < _counts.Length; stream++)
-            {
-                Copy(stream, index % _counts[stream], draw: null, row);
-            }
-        });
+            Copy(stream, index % _counts[stream], draw: null, FindRow(buffers, position: 0));
+        }
+
+        return buffers;
     }
 
     /// <summary>

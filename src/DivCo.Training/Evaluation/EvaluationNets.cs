@@ -45,7 +45,7 @@ internal sealed class EvaluationNets : IDisposable
             file switch
             {
                 not null => new ExportedFeatures(file, training.Channels, training.ImageSize, device, longest),
-                _ when PhotoFeatures.Suit(training, training.Channels) => forPhotos(training.ImageSize),
+                _ when ImageDescription.ArePhotos(training, training.Channels) => forPhotos(training.ImageSize),
                 _ => new FixedFilters(training.Channels, training.ImageSize, device),
             };
     }

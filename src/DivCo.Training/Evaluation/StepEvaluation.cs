@@ -1,77 +1,89 @@
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.OwnStep;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation;
 
 /// <summary>
-/// The metrics of a checkpoint of a user's step. One thread computes them row by row, always from the same rows. So they depend only on the weights,
-/// the data and the seed.
+/// The metrics of the checkpoints of one trial with its own step. They always come from the same rows, in the same batches. So they depend only on
+/// the weights, the data and the seed.
 /// </summary>
-public static class StepEvaluation
+/// <param name="heldOut">The rows for the metrics: the held-out ones, or <paramref name="training"/> if there are none.</param>
+public sealed class StepEvaluation(StepRows training, StepRows heldOut)
 {
     /// <summary>The most rows over which a checkpoint's results of <c>measure</c> are averaged.</summary>
     public const int MeasuredRows = 256;
 
     private const int DiversityRows = 32;
 
+    private readonly StepJudge _judge = new(training, heldOut);
+
+    /// <summary>The row with which to probe the step.</summary>
+    public StepRow Example => heldOut.Get(0);
+
+    /// <summary>Returns the picture of a few held-out rows and their samples, as PNG.</summary>
+    public byte[] Draw(TrainedStep step) => step.Draw([.. heldOut.ChooseShown().Select(heldOut.Get)]);
+
     /// <summary>Returns the mean results of <c>measure</c>. If the step generates an image of the data, adds its image distance and diversity.</summary>
-    /// <param name="heldOut">The rows for the metrics, of which <c>measure</c> gets at most <paramref name="measuredRows"/>.</param>
-    /// <exception cref="DatasetException">The rows are damaged, or don't fit the step.</exception>
-    public static Dictionary<string, double> Compute(
-        TrainedStep step,
-        StepRows training,
-        StepRows heldOut,
-        BatchRunner runner,
-        int measuredRows = MeasuredRows
-    )
+    /// <param name="measuredRows">The most rows that <c>measure</c> gets.</param>
+    /// <exception cref="DatasetException">The rows are damaged.</exception>
+    /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
+    public Dictionary<string, double> Compute(TrainedStep step, int measuredRows = MeasuredRows)
     {
-        StepCheck.Require(step.Description.Batch, training.Fields);
-        StepCheck.Require(step.Description.Batch, heldOut.Fields);
-        runner = runner with { Threads = 1 };
-        Dictionary<string, double> metrics = [];
-        if (step.Description.Measure is { } measure)
+        var measured = heldOut.Choose(step.Probe.Measures.Count > 0 ? measuredRows : 0);
+        var request = new SampleRequest { Measured = measured.Length };
+        if (!step.Probe.GeneratedImages.Any())
         {
-            var rows = heldOut.Choose(measuredRows);
-            var values = runner.Run("measuring rows", rows.Length, i => step.Measure(heldOut.Get(rows[i]))).ToList();
-            foreach (var (position, name) in measure.Results.Index())
-            {
-                metrics[name] = values.Average(row => row[position]);
-            }
+            return Average(Sample(step, heldOut, measured, request));
         }
 
-        var images = step.Description.GeneratedImages.ToList();
-        if (images.Count > 0)
+        // Usually both need the same samples, so one series serves them. It has the values that two would have.
+        var (judged, describing) = _judge.ChooseSamples(step);
+        var isShared = _judge.Rows == heldOut && judged.Zip(measured).All(pair => pair.First == pair.Second);
+        var samples = isShared
+            ? Sample(step, heldOut, [.. judged, .. measured.Skip(judged.Length)], describing with { Measured = measured.Length })
+            : Sample(step, _judge.Rows, judged, describing);
+        var metrics = Average(isShared ? samples : Sample(step, heldOut, measured, request));
+        metrics = metrics.Concat(_judge.Judge(step, samples[..judged.Length])).ToDictionary();
+        if (step.Probe.IsRandom)
         {
-            metrics = metrics.Concat(new StepJudge(step, training, heldOut, runner).Judge()).ToDictionary();
-        }
-
-        if (images.Count > 0 && step.IsRandom)
-        {
-            var rows = heldOut.Choose(DiversityRows);
-            metrics[MetricNames.Diversity] = runner
-                .Run("comparing draws", rows.Length, i => CompareDraws(step, images, heldOut.Get(rows[i])))
-                .Average();
+            metrics[MetricNames.Diversity] = MeasureDiversity(step);
         }
 
         return metrics;
     }
 
-    /// <summary>Returns the root mean square difference between the images of two draws.</summary>
-    private static double CompareDraws(TrainedStep step, List<TensorField> images, StepRow row)
+    private static List<SampleResult> Sample(TrainedStep step, StepRows data, int[] rows, SampleRequest request) =>
+        [.. step.Sample([.. rows.Select(data.Get)], rows.Length, request)];
+
+    /// <summary>Returns the mean of each result of <c>measure</c>, over the rows that have it.</summary>
+    private static Dictionary<string, double> Average(List<SampleResult> samples)
     {
-        using var scope = NewDisposeScope();
-        var tensors = row.Read();
-        var values =
-            from draw in Enumerable.Range(0, 2)
-            let sample = step.Sample(row, tensors, draw)
-            from image in images
-            from value in TrainedStep.ReadFloats(sample[image.Name])
-            select value;
-        return Diversity.Compute([.. values], classes: 1, perClass: 2);
+        var means = samples
+            .SelectMany(sample => sample.Measures)
+            .GroupBy(measure => measure.Key, measure => measure.Value)
+            .ToDictionary(values => values.Key, values => values.Average());
+        StepProbe.CheckNames(samples: [], means.Keys);
+        return means;
+    }
+
+    /// <summary>Returns the mean RMS difference between the images of two draws.</summary>
+    private double MeasureDiversity(TrainedStep step)
+    {
+        StepRow[] twice = [.. heldOut.Choose(DiversityRows).SelectMany(row => Enumerable.Repeat(heldOut.Get(row), 2))];
+        var request = new SampleRequest
+        {
+            Kept = SampleRequest.All,
+            Names = [.. step.Probe.GeneratedImages.Select(image => image.Name)],
+        };
+        return step.Sample(twice, twice.Length, request)
+            .Select(sample => sample.Tensors.SelectMany(tensor => tensor.ToFloats()).ToArray())
+            .Chunk(2)
+            .Average(draws => Compare(draws[0], draws[1]));
+
+        static double Compare(float[] one, float[] other) =>
+            one.Length == other.Length ? PixelDistance.RootMeanSquare(one, other) : double.NaN;
     }
 }

@@ -3,38 +3,42 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation;
 
-/// <summary>The default metric of a user's step: see <see cref="ImageDistance"/>. The tensors that its method sample reads are the condition.</summary>
-internal sealed class StepJudge(TrainedStep step, StepRows training, StepRows heldOut, BatchRunner runner)
+/// <summary>
+/// The default metric of a user's step: see <see cref="ImageDistance"/>. The values that its method sample reads are the condition. The step must
+/// generate at least one image of the data.
+/// </summary>
+internal sealed class StepJudge(StepRows training, StepRows heldOut)
 {
-    private static readonly DatasetMemo<ImageDescription[]> _real = new();
+    /// <summary>The real rows with their labels and descriptions, by what they were read for. All checkpoints of a trial need the same.</summary>
+    private readonly Dictionary<string, List<SampleResult>> _real = [];
 
-    private readonly StepRows _data = heldOut.Count >= ImageDistance.LeastHeldOut ? heldOut : training;
-    private readonly TensorField[] _images = [.. step.Description.GeneratedImages];
+    /// <summary>The rows from which the samples are made, and with which they are compared.</summary>
+    public StepRows Rows { get; } = heldOut.Count >= ImageDistance.LeastHeldOut ? heldOut : training;
 
-    private bool ReadsLabel => step.Inputs.Any(input => input.Name == StepRow.Label);
-
-    private bool ReadsMoreThanLabel => step.Inputs.Any(input => input.Name != StepRow.Label);
-
-    /// <summary>Computes the metrics. The step must generate at least one image of the data.</summary>
-    public Dictionary<string, double> Judge()
+    /// <summary>Returns the row of each sample that <see cref="Judge"/> needs, and the request for their descriptions.</summary>
+    public (int[] Rows, SampleRequest Request) ChooseSamples(TrainedStep step)
     {
-        var rows = ReadsLabel ? _data.ChooseByClass(ImageDistance.Samples) : _data.Choose(ImageDistance.Samples);
-        var count = step.IsRandom ? ImageDistance.Samples : rows.Length;
-        var generated = Describe(_images, count, sample =>
-        {
-            var row = _data.Get(rows[sample % rows.Length]);
-            return step.Sample(row, row.Read(), draw: sample / rows.Length);
-        });
-        var real = Array.ConvertAll(_images, image => DescribeReal(image, rows));
+        var rows = ChooseRows(step.Probe);
+        var count = step.Probe.IsRandom ? ImageDistance.Samples : rows.Length;
+        return (Repeat(rows, count), RequestDescriptions(step.Probe.GeneratedImages, count));
+    }
+
+    /// <param name="samples">The samples that <see cref="ChooseSamples"/> asks for.</param>
+    public Dictionary<string, double> Judge(TrainedStep step, List<SampleResult> samples)
+    {
+        var generated = ToDescriptions(samples);
+        var realRows = ReadReal(step, step.Probe.GeneratedImages);
+        var real = ToDescriptions(realRows);
         var realism = ImageDistance.Average([.. generated.Zip(real, ImageDistance.MeasureRealism)]);
-        var metrics = ImageDistance.Report(realism, MeasureFit(generated, real, rows));
-        var invents = training.Dataset is LabelledImages && !ReadsMoreThanLabel;
-        if (invents && TrainingCopies.Measure(generated[0], training.Dataset, runner.Abort) is { } share)
+        var metrics = ImageDistance.Report(realism, MeasureFit(step, generated, realRows));
+        if (
+            training.Dataset is LabelledImages images
+            && !ReadsMoreThanLabel(step.Probe)
+            && TrainingCopies.Measure(generated[0], images, step.Abort) is { } share
+        )
         {
             metrics[MetricNames.CopiedShare] = share;
         }
@@ -42,79 +46,100 @@ internal sealed class StepJudge(TrainedStep step, StepRows training, StepRows he
         return metrics;
     }
 
-    private Estimate MeasureFit(ImageDescription[][] generated, ImageDescription[][] real, int[] rows)
+    private static bool ReadsMoreThanLabel(StepProbe probe) => probe.Inputs.Any(input => input != StepRow.Label);
+
+    private static T[] Repeat<T>(T[] ofRows, int samples) =>
+        [.. Enumerable.Range(0, samples).Select(sample => ofRows[sample % ofRows.Length])];
+
+    /// <summary>Returns the descriptions of rows, as [images, rows].</summary>
+    private static ImageDescription[][] ToDescriptions(List<SampleResult> rows) =>
+        [
+            .. rows.SelectMany(row => row.Descriptions.Index())
+                .GroupBy(image => image.Index, image => new ImageDescription(image.Item[0], image.Item[1], image.Item[2]))
+                .Select(descriptions => descriptions.ToArray()),
+        ];
+
+    /// <summary>Returns each row's attributes, or a one-hot vector for its class. Null unless all rows have labels of one such form.</summary>
+    private static float[][]? FindLabels(List<SampleResult> rows)
     {
-        if (ReadsLabel && _data.Dataset is LabelledImages labelled)
+        var tensors = rows.SelectMany(row => row.Tensors).ToList();
+        var labels = tensors.ConvertAll(tensor => tensor.ToFloats());
+        if (labels.Count != rows.Count || labels.Exists(label => label.Length == 0 || label.Length != labels[0].Length))
         {
-            var labels = Array.ConvertAll(rows, row => labelled.GetVector(labelled.Label(row)));
-            return ImageDistance.MeasureLabelFit(generated[0], Repeat(labels), real[0], labels);
+            return null;
         }
 
-        if (!ReadsMoreThanLabel)
+        if (!tensors[0].Field.IsInteger || labels[0].Length > 1)
+        {
+            return [.. labels];
+        }
+
+        var classes = labels.Select(label => label[0]).Distinct().ToArray();
+        return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
+    }
+
+    /// <summary>Returns true if the label is the condition. Beside other inputs, that's only so for the images of a folder.</summary>
+    private bool IsJudgedByLabel(StepProbe probe) =>
+        probe.Inputs.Contains(StepRow.Label)
+        && probe.Batch.Any(tensor => tensor is { Name: StepRow.Label, Shape.Length: <= 1 })
+        && (Rows.Dataset is LabelledImages || !ReadsMoreThanLabel(probe));
+
+    private int[] ChooseRows(StepProbe probe) =>
+        IsJudgedByLabel(probe) && Rows.Dataset is LabelledImages
+            ? Rows.ChooseByClass(ImageDistance.Samples)
+            : Rows.Choose(ImageDistance.Samples);
+
+    private Estimate MeasureFit(TrainedStep step, ImageDescription[][] generated, List<SampleResult> realRows)
+    {
+        var real = ToDescriptions(realRows);
+        var count = generated[0].Length;
+        if (FindLabels(realRows) is { } labels)
+        {
+            return ImageDistance.MeasureLabelFit(generated[0], Repeat(labels, count), real[0], labels);
+        }
+
+        if (step.Probe.Inputs.Count == 0)
         {
             return default;
         }
 
-        if (_data.Dataset is not ImageDomains)
+        if (Rows.Dataset is not ImageDomains)
         {
-            return ImageDistance.Average([.. generated.Zip(real.Select(Repeat), ImageDistance.MeasureTargetFit)]);
+            var targets = real.Select(images => Repeat(images, count));
+            return ImageDistance.Average([.. generated.Zip(targets, ImageDistance.MeasureTargetFit)]);
         }
 
-        var inputs = Array.ConvertAll(_images, image =>
-            Repeat(DescribeReal(_data.Fields.Single(other => other.Name != image.Name), rows))
-        );
-        return _images.Length == 1
+        var sources = step.Probe.GeneratedImages.Select(image => step.Probe.Batch.First(one => one.Name != image.Name));
+        var inputs = Array.ConvertAll(ToDescriptions(ReadReal(step, sources)), images => Repeat(images, count));
+        return generated.Length == 1
             ? ImageDistance.MeasureInputFit(generated[0], inputs[0])
             : ImageDistance.MeasureDomainFit(generated, inputs, real);
-
-        T[] Repeat<T>(T[] ofRows) => [.. generated[0].Select((_, sample) => ofRows[sample % ofRows.Length])];
     }
 
-    private ImageDescription[] DescribeReal(TensorField image, int[] rows) =>
-        _real.GetOrCompute(
-            _data.Dataset,
-            $"{image.Name} {string.Join(',', rows)}",
-            () => Describe([image], rows.Length, row => _data.Get(rows[row]).Read())[0],
-            runner.Abort
-        );
-
-    /// <summary>Describes some images of each of <paramref name="count"/> rows, [images, rows].</summary>
-    private ImageDescription[][] Describe(TensorField[] images, int count, Func<int, Dictionary<string, Tensor>> read)
+    private List<SampleResult> ReadReal(TrainedStep step, IEnumerable<TensorField> images)
     {
-        var describers = Array.ConvertAll(images, image => new ImageDescriber(
-            _data.Dataset,
-            (int)image.Shape[0],
-            new((int)image.Shape[1], (int)image.Shape[2])
-        ));
-        try
+        var rows = ChooseRows(step.Probe);
+        var request = RequestDescriptions(images, rows.Length) with
         {
-            var batches = Enumerable.Range(0, count).Chunk(describers.Min(describer => describer.Rows)).ToArray();
-            var found = runner.Run("comparing images", batches.Length, batch => DescribeBatch(batches[batch])).ToList();
-            return [.. images.Select((_, image) => found.SelectMany(batch => batch[image]).ToArray())];
-        }
-        finally
+            Kept = IsJudgedByLabel(step.Probe) ? rows.Length : 0,
+            Names = [StepRow.Label],
+        };
+        var key = $"{request.Kept} {step.Probe.Rows} {string.Join(' ', request.Images.Select(image => image.Field.Name))}";
+        if (!_real.TryGetValue(key, out var real))
         {
-            Array.ForEach(describers, describer => describer.Dispose());
+            real = [.. step.Read([.. rows.Select(Rows.Get)], request)];
+            _real[key] = real;
         }
 
-        ImageDescription[][] DescribeBatch(int[] batch)
-        {
-            using var scope = NewDisposeScope();
-            var rows = Array.ConvertAll(batch, ReadImages);
-            return
-            [
-                .. describers.Select(
-                    (describer, image) => describer.Describe(cat(Array.ConvertAll(rows, row => row[image]), 0))
-                ),
-            ];
-        }
+        return real;
+    }
 
-        Tensor[] ReadImages(int row)
-        {
-            runner.Abort.ThrowIfCancellationRequested();
-            using var scope = NewDisposeScope();
-            var tensors = read(row);
-            return Array.ConvertAll(images, image => tensors[image.Name].clone().MoveToOuterDisposeScope());
-        }
+    private SampleRequest RequestDescriptions(IEnumerable<TensorField> images, int count)
+    {
+        var weights = Path.Combine(AppContext.BaseDirectory, ResNet18.FileName);
+        return new() { Described = count, Images = [.. images.Select(image => (image, ChooseWeights(image)))] };
+
+        string? ChooseWeights(TensorField image) =>
+            ImageDescription.ArePhotos(Rows.Dataset, (int)image.Shape[0]) ? weights : null;
     }
 }

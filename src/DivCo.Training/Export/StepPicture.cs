@@ -13,6 +13,7 @@ internal sealed class StepPicture
 {
     public const int MostDraws = 8;
 
+    private const int MostTensors = 32; // of the data, and of the samples
     private const int Gutter = SampleGrid.Gutter;
     private const int Gap = 12; // between two tensors
     private const int LeastWidth = 32;
@@ -23,18 +24,37 @@ internal sealed class StepPicture
     private readonly List<string> _rows = [];
     private readonly OrderedDictionary<(string Name, bool IsSample), Column> _columns = [];
 
-    public void StartRow(string label) => _rows.Add(label);
+    private StepPicture() { }
 
-    /// <summary>Adds a tensor to the current row. All rows need the same tensors. A sample can be added once for each draw.</summary>
-    /// <param name="isImage">True for [channels, H, W] in [-1, 1].</param>
-    public void Add(TensorField field, float[] values, bool isSample, bool isImage)
+    /// <summary>Returns the picture as PNG. The same tensors give the same bytes.</summary>
+    /// <param name="rows">At least one row. Tensors that only some of them have are left out, and so are empty ones.</param>
+    /// <param name="isImage">Returns true for [channels, H, W] in [-1, 1].</param>
+    public static byte[] Encode(IReadOnlyList<Row> rows, Func<TensorField, bool> isImage)
     {
-        _columns.TryAdd((field.Name, isSample), new Column(field.Name, isSample, isImage, []));
-        _columns[(field.Name, isSample)].Views.Add(TensorView.Create(field, values, isImage));
+        var picture = new StepPicture();
+        picture._rows.AddRange(rows.Select(row => row.Caption));
+        picture.AddColumns([.. rows.Select(row => row.Data)], isSample: false, isImage);
+        picture.AddColumns([.. rows.SelectMany(row => row.Draws)], isSample: true, isImage);
+        return picture.EncodePng();
     }
 
-    /// <summary>Encodes the picture. The same tensors give the same bytes.</summary>
-    public byte[] EncodePng()
+    private void AddColumns(List<IReadOnlyList<RowTensor>> cells, bool isSample, Func<TensorField, bool> isImage)
+    {
+        var columns = cells
+            .SelectMany(tensors => tensors)
+            .Where(tensor => tensor.Bytes.Length > 0)
+            .GroupBy(tensor => tensor.Field.Name)
+            .Where(column => column.Count() == cells.Count)
+            .Take(MostTensors);
+        foreach (var column in columns)
+        {
+            var hasImages = column.All(tensor => isImage(tensor.Field));
+            var views = column.Select(tensor => TensorView.Create(tensor.Field, tensor.ToFloats(), hasImages));
+            _columns.Add((column.Key, isSample), new Column(column.Key, isSample, hasImages, [.. views]));
+        }
+    }
+
+    private byte[] EncodePng()
     {
         var labels = new RowNames(_rows);
         var height = ChooseHeight();
@@ -45,7 +65,7 @@ internal sealed class StepPicture
             .OrderBy(named => named.Any(one => one.IsSample))
             .SelectMany(named => named);
         var blocks = columns.Select(column => Arrange(column, height, draws)).ToList();
-        var top = Gutter + (blocks.Max(block => block.Heading.Count) * LineHeight);
+        var top = Gutter + (blocks.Select(block => block.Heading.Count).DefaultIfEmpty().Max() * LineHeight);
         using var bitmap = new SKBitmap(
             labels.Width + blocks.Sum(block => Gap + block.Width),
             top + (_rows.Count * (height + Gutter)),
@@ -71,7 +91,7 @@ internal sealed class StepPicture
     /// <summary>Returns the height of all rows. Smaller maps are enlarged to it, so that they can be compared with the highest one.</summary>
     private int ChooseHeight()
     {
-        var highest = _columns.Values.Max(column => column.Views[0].Size.Height);
+        var highest = _columns.Values.Select(column => column.Views[0].Size.Height).DefaultIfEmpty(1).Max();
         return highest * SampleGrid.ScaleOf(new(highest, 1));
     }
 
@@ -141,6 +161,9 @@ internal sealed class StepPicture
         var pixels = bitmap.GetPixelSpan()[(left * bitmap.BytesPerPixel)..];
         lines.Write(line, pixels, bitmap.RowBytes, bitmap.BytesPerPixel, middle);
     }
+
+    /// <param name="Draws">The tensors of each sample. All rows have equally many samples.</param>
+    public sealed record Row(string Caption, IReadOnlyList<RowTensor> Data, List<IReadOnlyList<RowTensor>> Draws);
 
     /// <param name="Views">The tensor in each row, with all draws of one row before those of the next.</param>
     private sealed record Column(string Name, bool IsSample, bool IsImage, List<TensorView> Views)

@@ -1,54 +1,58 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Export;
 
-/// <summary>The tensors from which a user's step makes a sample. They are read when they are needed.</summary>
-/// <param name="Number">Selects the random numbers of the row's samples.</param>
+/// <summary>The values from which a user's step makes a sample. They are read when they are needed.</summary>
 /// <param name="Name">Start of the paths of its samples, below the output folder.</param>
 /// <param name="Caption">The text beside it in a picture.</param>
-public sealed record StepRow(int Number, string Name, string Caption)
+public sealed record StepRow(string Name, string Caption)
 {
-    /// <summary>Name of the class or the attributes, for task class_conditional.</summary>
+    /// <summary>Name of the class or the attributes.</summary>
     public const string Label = "label";
 
-    /// <summary>Returns the tensors by name, [1, ...], in host memory. The caller's dispose scope owns them.</summary>
-    internal Func<Dictionary<string, Tensor>> Read { get; init; } = () => [];
+    /// <summary>Returns the tensors, unless the row has a <see cref="Place"/>.</summary>
+    internal Func<IReadOnlyList<RowTensor>> Read { get; init; } = () => [];
 
-    /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>, scaled as in training.</summary>
+    /// <summary>The row's place in the step's own Dataset, from which the child reads it. Null for the server's data.</summary>
+    internal (int Index, bool IsHeldOut)? Place { get; init; }
+
+    /// <summary>Returns a row of zeros with the tensors of a data set. It reads none of the data set's rows.</summary>
+    public static StepRow CreateBlank(Dataset form) =>
+        new("blank", "") { Read = () => [.. BatchSource.For(form).Fields.Select(RowTensor.CreateZeros)] };
+
+    /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
+    /// <param name="isScaled">True to crop or scale the image as in training.</param>
     /// <exception cref="InvalidDataException">The file isn't a usable image.</exception>
-    public static StepRow FromImage(InputImage image, IReadOnlyList<TensorField> fields, TrainingConfig config)
+    public static StepRow FromImage(
+        InputImage image,
+        IReadOnlyList<TensorField> fields,
+        TrainingConfig config,
+        bool isScaled
+    )
     {
-        ReadValues(fields[0]);
-        return new(0, image.Name, Path.GetFileName(image.Name))
-        {
-            Read = () => fields.ToDictionary(field => field.Name, ReadTensor),
-        };
+        ReadTensor(fields[0]);
+        return new(image.Name, Path.GetFileName(image.Name)) { Read = () => [.. fields.Select(ReadTensor)] };
 
-        Tensor ReadTensor(TensorField field) => ComputeDevice.Cpu.From<float>(ReadValues(field), [1, .. field.Shape]);
-
-        float[] ReadValues(TensorField field)
+        RowTensor ReadTensor(TensorField field)
         {
             var model = config.Model with { ImageSize = new((int)field.Shape[1], (int)field.Shape[2]) };
             var format = TrainedStep.FindFormat(field, config)!;
-            return InputImages.Read(image, format, config with { Model = model }, isScaled: true).ToValues();
+            var pixels = InputImages.Read(image, format, config with { Model = model }, isScaled);
+            return RowTensor.FromFloats(field.Name, pixels.Size.Shape(format.ModelChannels), pixels.ToValues());
         }
     }
 
     /// <summary>Returns this row with one of the classes or the vectors of <paramref name="labels"/>.</summary>
     public StepRow WithLabel(LabelledImages labels, int label)
     {
+        var tensor = labels.Vectors is null
+            ? new RowTensor(new(Label, [], IsInteger: true), BitConverter.GetBytes((long)label))
+            : RowTensor.FromFloats(Label, [labels.Classes], labels.Vectors[label]);
         return this with
         {
             Caption = SampleGrid.Label(labels.NameOf(label), label),
-            Read = () => new(Read()) { [Label] = CreateTensor() },
+            Read = () => [.. Read().Where(other => other.Field.Name != Label), tensor],
         };
-
-        Tensor CreateTensor() =>
-            labels.Vectors is null
-                ? ComputeDevice.Cpu.From<long>([label], 1)
-                : ComputeDevice.Cpu.From<float>(labels.Vectors[label], 1, labels.Classes);
     }
 }

@@ -1,8 +1,5 @@
-using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Export;
 
@@ -10,52 +7,59 @@ namespace DivCo.Training.Export;
 /// Writes the samples of a user's step, with a folder for each tensor and an overview picture. Images get the format of the training images, and
 /// other tensors become NumPy arrays. It never replaces a file.
 /// </summary>
-/// <param name="outputs">The samples to write.</param>
+/// <param name="outputs">Names of the samples to write.</param>
 /// <param name="draws">Number of samples for each row.</param>
-public sealed class StepWriter(TrainedStep step, IReadOnlyList<TensorField> outputs, int draws)
+public sealed class StepWriter(TrainedStep step, IReadOnlyList<string> outputs, int draws)
 {
-    /// <summary>The memory that a sample needs isn't known, so only a few are made at once.</summary>
-    private const int MaxThreads = 8;
-
-    /// <summary>Writes all files, and returns their number without the picture. If the runner is cancelled, the files so far are complete.</summary>
-    public long Write(IReadOnlyList<StepRow> rows, string folder, BatchRunner runner)
+    /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
+    /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
+    public long Write(IReadOnlyList<IReadOnlyList<StepRow>> series, string folder)
     {
-        var picture = step.Draw(rows, outputs, draws, runner.Abort);
-        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), picture);
-        runner = runner with { Threads = Math.Min(runner.Threads, MaxThreads) };
-        return runner
-            .Run("generating samples", (long)rows.Count * draws, sample =>
-                WriteSample(rows[(int)(sample / draws)], (int)(sample % draws), folder)
-            )
-            .Sum();
+        var shown = step.ReadForPicture(series.SelectMany(rows => rows));
+        var request = new SampleRequest { Kept = SampleRequest.All, Names = outputs };
+        var files = 0L;
+        var earlierRows = 0;
+        foreach (var rows in series)
+        {
+            var position = 0L;
+            foreach (var sample in step.Sample(rows, (long)rows.Count * draws, request))
+            {
+                var (draw, row) = Math.DivRem(position++, rows.Count);
+                files += WriteSample(sample.Tensors, rows[(int)row], draw, folder);
+                if (earlierRows + row < shown.Count && draw < StepPicture.MostDraws)
+                {
+                    shown[earlierRows + (int)row].Draws.Add(sample.Tensors);
+                }
+            }
+
+            earlierRows += rows.Count;
+        }
+
+        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), StepPicture.Encode(shown, step.IsImage));
+        return files;
     }
 
-    private long WriteSample(StepRow row, int draw, string folder)
+    private int WriteSample(IReadOnlyList<RowTensor> tensors, StepRow row, long draw, string folder)
     {
-        using var scope = NewDisposeScope();
-        var sample = step.Sample(row, row.Read(), draw);
         var digits = $"{draw}".PadLeft(Math.Max(4, $"{draws - 1}".Length), '0');
         var name = draws == 1 ? row.Name : $"{row.Name}-{digits}";
-        foreach (var field in outputs)
+        foreach (var tensor in tensors)
         {
-            var (ending, bytes) = Encode(field, sample[field.Name]);
-            ImageWriter.Create(FolderBounds.Resolve(folder, $"{field.Name}/{name}{ending}"), bytes);
+            var (ending, bytes) = Encode(tensor);
+            ImageWriter.Create(FolderBounds.Resolve(folder, $"{tensor.Field.Name}/{name}{ending}"), bytes);
         }
 
-        return outputs.Count;
+        return tensors.Count;
     }
 
-    private (string Ending, byte[] Bytes) Encode(TensorField field, Tensor tensor)
+    private (string Ending, byte[] Bytes) Encode(RowTensor tensor)
     {
-        if (field.IsInteger)
+        var shape = tensor.Field.Shape;
+        if (TrainedStep.FindFormat(tensor.Field, step.Config) is { } format)
         {
-            var integers = ComputeDevice.Read<long>(tensor.contiguous());
-            return (".npy", ResultFile.EncodeArray("i8", field.Shape, MemoryMarshal.AsBytes(integers.AsSpan())));
+            return ResultFile.Encode(Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format));
         }
 
-        var values = TrainedStep.ReadFloats(tensor);
-        return TrainedStep.FindFormat(field, step.Config) is { } format
-            ? ResultFile.Encode(Pixels.FromValues(values, new((int)field.Shape[1], (int)field.Shape[2]), format))
-            : (".npy", ResultFile.EncodeArray("f4", field.Shape, MemoryMarshal.AsBytes(values.AsSpan())));
+        return (".npy", ResultFile.EncodeArray(tensor.Field.IsInteger ? "i8" : "f4", shape, tensor.Bytes));
     }
 }

@@ -1,81 +1,68 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
-using static TorchSharp.torch;
 using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Export;
 
-/// <summary>A user's step with the averaged weights of a checkpoint, for samples and metrics.</summary>
-/// <remarks>After the first sample, several threads can make samples at the same time.</remarks>
-public sealed class TrainedStep : IDisposable
+/// <summary>A user's step with the averaged weights of a checkpoint, for samples and metrics. One thread at a time may use it.</summary>
+/// <remarks>Every method that makes samples may throw a <see cref="StepException"/>.</remarks>
+public sealed class TrainedStep
 {
-    private readonly StepSampler? _sampler;
-    private readonly int _step;
+    /// <summary>Number of batches that the loaders of a step's own Dataset read ahead.</summary>
+    private const int LaterBatches = 4;
 
-    /// <param name="folder">The checkpoint's folder.</param>
-    /// <exception cref="CheckpointException">The weights are missing or damaged, or belong to another step.</exception>
-    public TrainedStep(TrainingConfig config, string folder, CheckpointManifest manifest, ComputeDevice device)
-        : this(StepExport.ReadOutline(config), config, folder, manifest, device) { }
+    private readonly StepSampler _sampler;
+    private readonly BatchRunner _runner;
 
-    internal TrainedStep(
-        StepFile file,
-        TrainingConfig config,
-        string folder,
-        CheckpointManifest manifest,
-        ComputeDevice device
-    )
+    private TrainedStep(StepSampler sampler, SampleOptions options)
     {
-        TorchRuntime.EnterThread();
-        Description = file.Description;
-        Config = config;
-        Seed = config.Seed;
-        _step = manifest.Step;
-        if (Description.Sample is null)
-        {
-            return;
-        }
-
-        _sampler = new StepSampler(file, config, device);
-        try
-        {
-            var weights = new CanonicalFile(_sampler.State);
-            CheckpointReader.ReadInto(weights, folder, CheckpointReader.WeightsFile, manifest, averaged: true);
-        }
-        catch
-        {
-            _sampler.Dispose();
-            throw;
-        }
+        _sampler = sampler;
+        _runner = options.Runner with { Threads = 1 };
+        Config = options.Config;
+        Probe = sampler.Probe(options.Example, Config.BatchSize / Config.DataShards, options.Measures);
+        RowsPerBatch = Probe.Rows;
     }
 
-    /// <summary>Seed of the random numbers of <c>sample</c>. By default, the trial's.</summary>
-    public ulong Seed { get; init; }
+    public StepProbe Probe { get; }
 
-    /// <summary>The tensors of the data that <c>sample</c> reads.</summary>
-    public IReadOnlyList<TensorField> Inputs => _sampler?.Inputs ?? [];
-
-    /// <summary>The tensors that <c>sample</c> returns. Empty if the step has no such method.</summary>
-    public IReadOnlyList<TensorField> Outputs => _sampler?.Outputs ?? [];
-
-    /// <summary>True if <c>sample</c> draws random numbers.</summary>
-    public bool IsRandom => _sampler?.IsRandom == true;
+    /// <summary>Number of rows that each call of <c>sample</c> gets. Set it to 1 if the server's rows have different shapes.</summary>
+    public int RowsPerBatch { get; set; }
 
     internal TrainingConfig Config { get; }
 
-    internal StepDescription Description { get; }
+    internal CancellationToken Abort => _runner.Abort;
 
     /// <summary>Returns true if a tensor is an image in [-1, 1]: the trial's data are images, and the tensor has their channels.</summary>
     public bool IsImage(TensorField field) => FindFormat(field, Config) is not null;
 
-    /// <summary>Checks that rows have the <see cref="Inputs"/>.</summary>
-    /// <inheritdoc cref="StepCheck.Require" path="/exception"/>
-    public void RequireInputs(StepRows rows) => StepCheck.Require(Inputs, rows.Fields);
+    /// <summary>Borrows a child, and calls <paramref name="use"/>. Afterwards, the child's state is exactly what it was before.</summary>
+    /// <param name="checkpoint">Null for the weights that the step has now.</param>
+    /// <exception cref="CheckpointException">The step has extra state, and its file is missing or damaged.</exception>
+    /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
+    internal static T Use<T>(PythonStep step, StepCheckpoint? checkpoint, SampleOptions options, Func<TrainedStep, T> use)
+    {
+        using var loan = step.Borrow(options.Runner.Abort);
+        using var sampler = new StepSampler(step.Child);
+        var hasExtraState = sampler.Begin(checkpoint, options.Seed ?? options.Config.Seed);
+        try
+        {
+            if (hasExtraState && checkpoint is not null)
+            {
+                sampler.LoadExtraState(checkpoint);
+            }
 
-    public void Dispose() => _sampler?.Dispose();
+            return use(new TrainedStep(sampler, options));
+        }
+        finally
+        {
+            // The training may go on after a cancellation. If the child has failed, this throws the same exception again.
+            sampler.End();
+        }
+    }
 
     /// <summary>Returns the format in which an image is read and written. Null if the tensor isn't an image.</summary>
     internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
@@ -89,60 +76,63 @@ public sealed class TrainedStep : IDisposable
         return format.ModelChannels == channels ? format : null;
     }
 
-    internal static float[] ReadFloats(Tensor tensor) => ComputeDevice.Read<float>(tensor.to(float32).contiguous());
-
-    /// <summary>Returns the <see cref="Outputs"/> by name, [1, ...], on the device.</summary>
-    /// <param name="tensors">The result of the row's <see cref="StepRow.Read"/>.</param>
-    internal Dictionary<string, Tensor> Sample(StepRow row, Dictionary<string, Tensor> tensors, int draw) =>
-        Outputs
-            .Select(field => field.Name)
-            .Zip(_sampler?.Sample(tensors, _step, Seed, row.Number, draw) ?? [])
-            .ToDictionary();
-
-    /// <summary>Returns the results of <c>measure</c> for the first draw of a row.</summary>
-    internal double[] Measure(StepRow row)
+    /// <summary>Returns <paramref name="count"/> samples: one of each row, then a second one of each, and so on.</summary>
+    internal IEnumerable<SampleResult> Sample(IReadOnlyList<StepRow> rows, long count, SampleRequest request)
     {
-        using var scope = NewDisposeScope();
-        var tensors = row.Read();
-        var sample = _sampler!.Sample(tensors, _step, Seed, row.Number, draw: 0);
-        return _sampler.Measure(tensors, sample, _step, row.Number);
+        List<TensorField> blanks = [.. Probe.Batch.IntersectBy(Probe.Sized, field => field.Name)];
+        return RunBatches("generating samples", rows, count, batch => _sampler.Sample(batch, request, blanks));
     }
 
-    /// <summary>Returns the <see cref="StepPicture"/> of the first rows as PNG.</summary>
-    /// <param name="outputs">The samples to show.</param>
-    internal byte[] Draw(
-        IEnumerable<StepRow> rows,
-        IReadOnlyList<TensorField> outputs,
-        int draws,
-        CancellationToken abort
-    )
-    {
-        var picture = new StepPicture();
-        foreach (var row in rows.Take(GanTask.LargestPicture))
-        {
-            using var scope = NewDisposeScope();
-            var tensors = row.Read();
-            picture.StartRow(row.Caption);
-            foreach (var (name, tensor) in tensors.Where(one => !IsInCaption(one.Key)))
-            {
-                var field = new TensorField(name, tensor.shape[1..], tensor.dtype == int64);
-                picture.Add(field, ReadFloats(tensor), isSample: false, IsImage(field));
-            }
+    /// <summary>Returns the data of rows, as <c>sample</c> would get them.</summary>
+    internal IEnumerable<SampleResult> Read(IReadOnlyList<StepRow> rows, SampleRequest request) =>
+        RunBatches("reading rows", rows, rows.Count, batch => _sampler.Read(batch, request));
 
-            for (var draw = 0; draw < Math.Min(draws, StepPicture.MostDraws); draw++)
-            {
-                abort.ThrowIfCancellationRequested();
-                using var drawScope = NewDisposeScope();
-                var sample = Sample(row, tensors, draw);
-                foreach (var field in outputs)
-                {
-                    picture.Add(field, ReadFloats(sample[field.Name]), isSample: true, IsImage(field));
-                }
-            }
+    /// <summary>Returns the first rows with their data, and without samples.</summary>
+    internal List<StepPicture.Row> ReadForPicture(IEnumerable<StepRow> rows)
+    {
+        var shown = rows.Take(GanTask.LargestPicture).ToList();
+        var data = shown[0].Place is null
+            ? shown.Select(row => row.Read())
+            : Read(shown, new() { Kept = SampleRequest.All }).Select(row => row.Tensors);
+        return [.. shown.Zip(data, (row, tensors) => new StepPicture.Row(row.Caption, [.. tensors.Where(IsDrawn)], []))];
+
+        // The caption has the class.
+        bool IsDrawn(RowTensor tensor) => tensor.Field.Name != StepRow.Label || Config.Task != TaskNames.ClassConditional;
+    }
+
+    /// <summary>Returns the <see cref="StepPicture"/> of a few rows as PNG.</summary>
+    internal byte[] Draw(IReadOnlyList<StepRow> rows)
+    {
+        var shown = ReadForPicture(rows);
+        var draws = Probe.IsRandom ? StepPicture.MostDraws : Math.Min(1, Probe.Outputs.Count);
+        var samples = Sample([.. rows.Take(shown.Count)], shown.Count * draws, new() { Kept = SampleRequest.All });
+        foreach (var (position, sample) in samples.Index())
+        {
+            shown[position % shown.Count].Draws.Add(sample.Tensors);
         }
 
-        return picture.EncodePng();
+        return StepPicture.Encode(shown, IsImage);
+    }
 
-        bool IsInCaption(string name) => name == StepRow.Label && Config.Task == TaskNames.ClassConditional;
+    private IEnumerable<SampleResult> RunBatches(
+        string activity,
+        IReadOnlyList<StepRow> rows,
+        long count,
+        Func<SampleBatch, List<SampleResult>> send
+    )
+    {
+        var size = RowsPerBatch;
+        var batches = (count + size - 1) / size;
+        return _runner.Run(activity, batches, number => send(CreateBatch(number))).SelectMany(results => results);
+
+        SampleBatch CreateBatch(long number)
+        {
+            var later = Enumerable.Range(1, (int)Math.Min(LaterBatches, batches - number - 1));
+            var own = (int)Math.Min(size, count - (number * size));
+            return new(number, ListRows(number), own, later.Select(ahead => ListRows(number + ahead)));
+        }
+
+        List<StepRow> ListRows(long number) =>
+            [.. Enumerable.Range(0, size).Select(row => rows[(int)(Math.Min(count - 1, (number * size) + row) % rows.Count)])];
     }
 }

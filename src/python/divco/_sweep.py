@@ -258,8 +258,10 @@ class Trial:
         For your own, give the whole
         step, or networks by their names in it: `load_into(Upscaling())` or `load_into(G=module)`.
         A network with a running average gets the averaged weights, which also made the pictures.
+        A step's frozen tensors and extra state stay as they are. If the frozen ones differ from those of the training,
+        you get a warning.
 
-        Raises ValueError if the trial has no such network, and PyTorch's RuntimeError if a module has other tensors.
+        Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
         """
         from ._weights import load_export
 

@@ -98,6 +98,15 @@ public sealed class PythonPackageTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
+    public async Task A_child_makes_samples_and_leaves_no_trace_in_its_training()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_sampling.py", "Sessions");
+    }
+
+    [Fact]
     [Trait("speed", "long")]
     public async Task Two_new_children_continue_ordinary_code_with_the_hash_of_one()
     {

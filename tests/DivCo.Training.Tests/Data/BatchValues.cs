@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using DivCo.Training.Data;
 using DivCo.Training.Tests.Tasks.Paired;
 using static TorchSharp.torch;
@@ -28,11 +29,13 @@ internal static class BatchValues
         ];
     }
 
-    public static Dictionary<string, double[]> ReadRow(BatchSource source, int index)
-    {
-        using var scope = NewDisposeScope();
-        return ToValues(source, source.ReadRow(index), 0);
-    }
+    public static Dictionary<string, double[]> ReadRow(BatchSource source, int index) =>
+        source.Fields.Zip(source.ReadRow(index)).ToDictionary(one => one.First.Name, one => ToNumbers(one.First, one.Second));
+
+    private static double[] ToNumbers(TensorField field, ReadOnlySpan<byte> bytes) =>
+        field.IsInteger
+            ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(bytes).ToArray(), value => (double)value)
+            : Array.ConvertAll(MemoryMarshal.Cast<byte, float>(bytes).ToArray(), value => (double)value);
 
     private static Dictionary<string, double[]> ToValues(BatchSource source, Tensor[] batch, int row) =>
         source

@@ -37,12 +37,9 @@ public sealed class TensorViewTests
 
         static byte[] Draw(float last)
         {
-            var field = new TensorField("scan", [2, 2], IsInteger: false);
-            var picture = new StepPicture();
-            picture.StartRow("row 0");
-            picture.Add(field, [-1000, 0, 0, 3000], isSample: false, isImage: false);
-            picture.Add(field, [0, 0, 0, last], isSample: true, isImage: false);
-            return picture.EncodePng();
+            var real = RowTensor.FromFloats("scan", [2, 2], [-1000, 0, 0, 3000]);
+            var sample = RowTensor.FromFloats("scan", [2, 2], [0, 0, 0, last]);
+            return StepPicture.Encode([new("row 0", [real], [[sample]])], isImage: _ => false);
         }
     }
 }

@@ -94,29 +94,18 @@ internal static class EvaluateCommand
             return await CompareAsync(settings, against, arguments, terminal, cancel);
         }
 
-        return await Inference.RunAsync(arguments, terminal, EvaluateCheckpoint, cancel);
-
-        void EvaluateCheckpoint(Inference inference)
-        {
-            if (inference.Checkpoint.Config.Step is null)
-            {
-                Evaluate(
-                    inference,
-                    settings,
-                    isReal,
-                    withDistance: !arguments.IsGiven(Metrics) || settings.Metrics.Any(_distanceParts.Contains),
-                    terminal
-                );
-            }
-            else
-            {
-                EvaluateStep(inference, arguments, terminal);
-            }
-        }
+        var withDistance = !arguments.IsGiven(Metrics) || settings.Metrics.Any(_distanceParts.Contains);
+        return await Inference.RunAsync(
+            arguments,
+            terminal,
+            inference => Evaluate(inference, settings, isReal, withDistance, terminal),
+            inference => EvaluateStep(inference, arguments, terminal),
+            cancel
+        );
     }
 
     /// <summary>Computes the metrics of a user's step. Without options, they are those of the training.</summary>
-    private static void EvaluateStep(Inference inference, ParseResult arguments, Terminal terminal)
+    private static void EvaluateStep(StepInference inference, ParseResult arguments, Terminal terminal)
     {
         const string Advice =
             "for metrics such as FID, write images with divco generate, then run divco evaluate FOLDER --against FOLDER";
@@ -130,17 +119,16 @@ internal static class EvaluateCommand
         }
 
         var checkpoint = inference.Checkpoint;
-        using var step = inference.OpenStep(arguments.GetValue(Seed));
-        var training = new StepRows(checkpoint.OpenDataset(Split.Train));
-        var heldOut = new StepRows(checkpoint.OpenRows(arguments.GetValue(Against)));
+        var heldOut = inference.OpenRows(arguments.GetValue(Against));
+        var evaluation = new StepEvaluation(inference.OpenRows(Train), heldOut);
         var rows = Math.Min(
             heldOut.Count,
             arguments.IsGiven(Samples) ? arguments.GetValue(Samples) : StepEvaluation.MeasuredRows
         );
-        var metrics = StepEvaluation.Compute(step, training, heldOut, inference.Runner, rows);
+        var metrics = inference.Use(evaluation.Example, arguments.GetValue(Seed), measures: true, step => evaluation.Compute(step, rows));
         if (metrics.Count == 0)
         {
-            throw new CommandException(ExitCode.Usage, $"the trial's step has no method measure; {Advice}");
+            throw new CommandException(ExitCode.Usage, $"the trial's step has no method measure, and no sample that is an image of the data; {Advice}");
         }
 
         WarnOfCopies(metrics, terminal);

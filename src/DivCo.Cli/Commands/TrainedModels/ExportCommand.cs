@@ -13,12 +13,11 @@ internal static class ExportCommand
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
-        var weights = checkpoint.LoadWeights();
-        var own = checkpoint.Config.Step is null ? null : StepExport.Write(checkpoint.Config, weights, folder);
+        var own = checkpoint.Config.Step is null ? null : StepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
         var files = own?.Files
             ?? PyTorchExport.Write(
                 checkpoint.Config,
-                weights,
+                checkpoint.LoadWeights(),
                 folder,
                 checkpoint.Manifest.ClassNames,
                 areAttributes: checkpoint.Manifest.LabelVectors is not null

@@ -5,6 +5,7 @@ using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -104,23 +105,17 @@ internal static class GenerateCommand
         ];
         return errors.Length > 0
             ? throw new CommandException(ExitCode.Usage, errors)
-            : Inference.RunAsync(arguments, terminal, inference => Generate(inference, arguments, terminal), cancel);
+            : Inference.RunAsync(arguments, terminal, inference => Generate(inference, arguments, terminal), inference => StepGeneration.Run(inference, arguments, terminal), cancel);
     }
 
     private static void Generate(Inference inference, ParseResult arguments, Terminal terminal)
     {
-        if (inference.Checkpoint.Config.Step is not null)
-        {
-            StepGeneration.Run(inference, arguments, terminal);
-            return;
-        }
-
         // 1. Load the model, and choose the conditions and the latents.
         var checkpoint = inference.Checkpoint;
         var config = inference.Checkpoint.Config;
         CheckInputOptions(arguments, config);
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
-        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference) : null;
+        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference.Runner) : null;
         var dataset = inputs is null
             ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
             : InputImages.CreatePlaceholder(config);
@@ -252,9 +247,9 @@ internal static class GenerateCommand
         );
     }
 
-    internal static InputImages FindInputs(string[] paths, int side, Inference inference)
+    internal static InputImages FindInputs(string[] paths, int side, BatchRunner runner)
     {
-        var inputs = InputImages.Find(paths, inference.Runner, side);
+        var inputs = InputImages.Find(paths, runner, side);
         return inputs.Images.Count > 0
             ? inputs
             : throw new CommandException(

@@ -24,10 +24,12 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(3);
 
     /// <summary>Opens the device and the checkpoint that a command names, and calls <paramref name="use"/>.</summary>
+    /// <param name="useStep">Called instead if the trial has its own step. That needs no libtorch.</param>
     public static async Task<ExitCode> RunAsync(
         ParseResult arguments,
         Terminal terminal,
         Action<Inference> use,
+        Action<StepInference> useStep,
         CancellationToken cancel
     )
     {
@@ -57,12 +59,18 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         {
             // With the instructions of the training, images and metrics have the bits that the trial has reported.
             CpuInstructions.Select(checkpoint.Manifest.HardwareClass);
+            if (checkpoint.Config.Step is not null)
+            {
+                StepInference.Run(checkpoint, arguments, terminal, useStep, cancel);
+                return;
+            }
+
             var (device, runner) = OpenDeviceAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
             isOnGpu = device != ComputeDevice.Cpu;
 
-            // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network. Only what makes samples is compiled.
+            // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network.
             if (
-                (checkpoint.Config.Step?.File ?? checkpoint.Config.Model.Generator) is { } file
+                checkpoint.Config.Model.Generator is { } file
                 && new NetworkTest(file, NetworkUse.Outline).FindErrorAsync(cancel).GetAwaiter().GetResult()
                     is { } error
             )
@@ -84,40 +92,23 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         CancellationToken cancel
     )
     {
-        var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
-        if (choice.Gpus.Count > 1)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--devices {choice}: this command uses one GPU; name one, such as cuda:{choice.Gpus[0]}"
-            );
-        }
-
+        var choice = ReadDeviceChoice(arguments);
         var device = await LocalMachine.OpenDeviceAsync(choice, terminal, cancel);
         var cores = choice.IsDefinite && !choice.NeedsGpus ? choice.Threads : Environment.ProcessorCount;
         var threads = device == ComputeDevice.Cpu ? cores : Math.Min(cores, GpuThreads);
         return (device, new BatchRunner(threads, cancel) { Progress = CreateProgress(terminal) });
     }
 
-    /// <summary>Loads the checkpoint of a user's step.</summary>
-    /// <param name="seed">Seed of the samples. Null for the trial's.</param>
-    /// <exception cref="CommandException">The step makes no samples.</exception>
-    public TrainedStep OpenStep(ulong? seed)
+    /// <exception cref="CommandException">The command names several GPUs.</exception>
+    public static DeviceChoice ReadDeviceChoice(ParseResult arguments)
     {
-        var step = new TrainedStep(Checkpoint.Config, Checkpoint.Folder, Checkpoint.Manifest, Device)
-        {
-            Seed = seed ?? Checkpoint.Config.Seed,
-        };
-        if (step.Outputs.Count > 0)
-        {
-            return step;
-        }
-
-        step.Dispose();
-        throw new CommandException(
-            ExitCode.Usage,
-            "the trial's step has no method sample; load its networks into PyTorch with divco export, or add the method and continue with start_from"
-        );
+        var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
+        return choice.Gpus.Count <= 1
+            ? choice
+            : throw new CommandException(
+                ExitCode.Usage,
+                $"--devices {choice}: this command uses one GPU; name one, such as cuda:{choice.Gpus[0]}"
+            );
     }
 
     /// <summary>Returns a runner with as many threads as fit into half of the device's memory.</summary>
@@ -132,7 +123,8 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         return Runner with { Threads = (int)Math.Clamp((memory - weights) / 2 / batch, 1, Runner.Threads) };
     }
 
-    private static Action<string, double> CreateProgress(Terminal terminal)
+    /// <summary>Returns an action that prints the share of the work that is done, every few seconds.</summary>
+    public static Action<string, double> CreateProgress(Terminal terminal)
     {
         var clock = Stopwatch.StartNew();
         var last = "";

@@ -20,6 +20,8 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manifest, TrainingConfig Config)
 {
+    public const string NoHeldOutWarning = "warning: the data has no held-out rows; using training rows";
+
     private const string TrialName = CheckpointFolder.TrialFile;
     private const int MaxTrialBytes = 1 << 20;
 
@@ -27,6 +29,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     /// <summary>Path of the checkpoint in the results, if the user has named its trial. Otherwise null.</summary>
     private string? Original { get; init; }
+
+    /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Null for a built-in task.</summary>
+    private string? StepName { get; init; }
 
     private Action<string>? Warn { get; init; }
 
@@ -139,12 +144,20 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 Format = manifest.Format ?? config.Dataset.Format,
                 InputFormat = manifest.InputFormat ?? config.Dataset.InputFormat,
             };
-            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset });
+            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset }) { StepName = trial.HasStep ? trial.Step : null };
         }
         catch (InvalidDataException e)
         {
             throw new CommandException(ExitCode.Failed, $"{file} {e.Message}");
         }
+    }
+
+    /// <summary>Returns this checkpoint with the path of its step's bundle, which checkpoints don't hold.</summary>
+    /// <inheritdoc cref="StepStore.Locate"/>
+    public OfflineCheckpoint LocateCode(bool trustsCode)
+    {
+        var bundle = StepStore.Locate(StepName!, Folder, trustsCode);
+        return this with { Config = Config with { Step = Config.Step! with { File = bundle } } };
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
@@ -223,7 +236,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         }
         catch (DatasetException e) when (e.IsWithoutTestImages && split is null)
         {
-            Warn?.Invoke("warning: the data has no held-out rows; using training rows");
+            Warn?.Invoke(NoHeldOutWarning);
             return OpenDataset(Split.Train);
         }
     }

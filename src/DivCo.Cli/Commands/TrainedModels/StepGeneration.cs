@@ -11,7 +11,12 @@ using static DivCo.Cli.Commands.GenerateCommand;
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco generate</c> for a trial with its own step. The tensors that its method <c>sample</c> reads decide which options apply.</summary>
-internal sealed class StepGeneration(TrainedStep step, Inference inference, ParseResult arguments, Terminal terminal)
+internal sealed class StepGeneration(
+    TrainedStep step,
+    StepInference inference,
+    ParseResult arguments,
+    Terminal terminal
+)
 {
     private const int UsualLabels = 10;
 
@@ -19,46 +24,97 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
 
     private TrainingConfig Config => inference.Checkpoint.Config;
 
-    private bool ReadsLabel => step.Inputs.Any(IsLabel);
+    private StepProbe Probe => step.Probe;
 
-    /// <summary>The tensors that must come from the data set or from --input.</summary>
-    private List<TensorField> Data => [.. step.Inputs.Where(input => !IsLabel(input))];
+    private bool ReadsLabel => Probe.Inputs.Any(IsLabel);
+
+    /// <summary>Names of the values that must come from the data set or from --input.</summary>
+    private List<string> Data => [.. Probe.Inputs.Where(input => !IsLabel(input))];
+
+    private List<TensorField> Images => [.. Probe.Batch.Where(tensor => Data.Contains(tensor.Name) && step.IsImage(tensor))];
 
     private bool ReadsBothDomains => Config.Task == Tasks.Unpaired && Data.Count == 2;
 
     private string TargetDomain => arguments.GetValue(From) == "B" ? "a" : "b";
 
+    private bool IsScaled => !arguments.IsGiven(Size) || arguments.GetValue(Size) == "model";
+
     private string[] Conditions => arguments.GetValue(Condition) ?? [];
 
-    public static void Run(Inference inference, ParseResult arguments, Terminal terminal)
+    public static void Run(StepInference inference, ParseResult arguments, Terminal terminal)
     {
-        using var step = inference.OpenStep(arguments.GetValue(Seed));
-        new StepGeneration(step, inference, arguments, terminal).Generate();
+        inference.Use(
+            ChooseExample(inference, arguments),
+            arguments.GetValue(Seed),
+            measures: false,
+            step => new StepGeneration(step, inference, arguments, terminal).Generate()
+        );
     }
 
-    private void Generate()
+    /// <summary>Returns the row with which to probe the step. The checkpoint knows the form of images, so they need no data.</summary>
+    private static StepRow ChooseExample(StepInference inference, ParseResult arguments)
     {
+        var checkpoint = inference.Checkpoint;
+        if (checkpoint.Config.Task != Tasks.Tensors)
+        {
+            return StepRow.CreateBlank(CreateLabels(checkpoint, []) ?? InputImages.CreatePlaceholder(checkpoint.Config));
+        }
+
+        return arguments.GetValue(Input) is { Length: > 0 } paths
+            ? OpenPack(paths, checkpoint.Config).Get(0)
+            : OpenRows(inference, arguments).Get(0);
+    }
+
+    private static StepRows OpenRows(StepInference inference, ParseResult arguments) =>
+        inference.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null);
+
+    private static StepRows OpenPack(string[] paths, TrainingConfig config)
+    {
+        if (paths is not [var path] || !File.Exists(path) || !DatasetCatalog.Exists(path))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--input {string.Join(' ', paths)}: expected one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_pack"
+            );
+        }
+
+        var dataset = config.Dataset with { Name = KnownDataset.ImageFolder, Path = Path.GetFullPath(path) };
+        return new StepRows(DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null));
+    }
+
+    /// <summary>Returns the number of files written.</summary>
+    private long Generate()
+    {
+        if (Probe.Outputs.Count == 0)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "the trial's step has no method sample; load its networks into PyTorch with divco export, or add the method and continue with start_from"
+            );
+        }
+
         string[] errors = [.. FindErrors()];
         if (errors.Length > 0)
         {
             throw new CommandException(ExitCode.Usage, errors);
         }
 
-        var rows = ChooseRows();
-        var usual = step.IsRandom && !arguments.IsGiven(Input) ? UsualCount : 1;
+        var series = ChooseSeries();
+        var usual = Probe.IsRandom && !arguments.IsGiven(Input) ? UsualCount : 1;
         var draws = arguments.IsGiven(Count) ? arguments.GetValue(Count) : usual;
-        var outputs = step.Outputs;
+        var outputs = Probe.Outputs.Select(output => output.Name).ToList();
         if (arguments.IsGiven(Input) && ReadsBothDomains)
         {
             terminal.WriteRemark($"sample gets each image as both a and b; writing only its result {TargetDomain}");
-            outputs = [outputs.Single(output => output.Name == TargetDomain)];
+            outputs = [TargetDomain];
         }
 
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "generated");
         using var interrupted = inference.Runner.Abort.Register(() =>
             terminal.WriteRemark($"the samples so far are in {folder}")
         );
-        var files = new StepWriter(step, outputs, draws).Write(rows, folder, inference.Runner);
+        step.RowsPerBatch = IsScaled ? Probe.Rows : 1;
+        var files = new StepWriter(step, outputs, draws).Write(series, folder);
         var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
         var omitted = _leftOut.Count > 0 ? $"; left out: {_leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
@@ -73,16 +129,17 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
             },
             $"{CountText.Format(files, "file")} in {folder}{omitted}; overview: {grid}"
         );
+        return files;
     }
 
-    private bool IsLabel(TensorField field) => Config.Task == Tasks.ClassConditional && field.Name == StepRow.Label;
+    private bool IsLabel(string name) => Config.Task == Tasks.ClassConditional && name == StepRow.Label;
 
     private IEnumerable<string> FindErrors()
     {
         const string NotRandom = "the step's sample draws no random numbers; remove the option";
         var hasInput = arguments.IsGiven(Input);
         var reads =
-            $"the step's sample reads {string.Join(" and ", step.Inputs.Select(one => one.Name).DefaultIfEmpty("no data"))}";
+            $"the step's sample reads {string.Join(" and ", Probe.Inputs.DefaultIfEmpty("no data"))}";
         (Option[] Options, bool AreRefused, string Reason)[] rules =
         [
             (
@@ -90,19 +147,20 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
                 true,
                 "a step draws its own latents; remove the option, or load the networks into PyTorch (divco export)"
             ),
-            (
-                [Size],
-                true,
-                "a step takes only the size that it was saved for; for other sizes, load the networks into PyTorch (divco export)"
-            ),
-            ([Seed], !step.IsRandom, NotRandom),
+            ([Size], Config.Task == Tasks.Tensors, "only for images, but the trial's data are tensors; remove the option"),
+            ([Seed], !Probe.IsRandom, NotRandom),
             (
                 [Count],
-                !step.IsRandom && arguments.GetValue(Count) > 1,
+                !Probe.IsRandom && arguments.GetValue(Count) > 1,
                 $"{NotRandom}, and choose more rows with --condition"
             ),
-            ([Input, Part, Arguments.Dataset], Data.Count == 0, $"{reads}, so it needs no rows; remove the option"),
-            ([Condition], step.Inputs.Count == 0, $"{reads}; remove the option, and use --count"),
+            ([Input], Data.Count == 0, $"{reads}, so it needs no rows; remove the option"),
+            (
+                [Part, Arguments.Dataset],
+                Data.Count == 0 && Config.Task != Tasks.Tensors,
+                $"{reads}, so it needs no rows; remove the option"
+            ),
+            ([Condition], Probe.Inputs.Count == 0, $"{reads}; remove the option, and use --count"),
             ([Condition], hasInput && !ReadsLabel, "cannot be combined with --input; remove one of them"),
             ([From], !ReadsBothDomains, $"only for a sample that reads both a and b, but {reads}; remove the option"),
             (
@@ -119,35 +177,39 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
 
     private bool TakesInput()
     {
-        var translates = ReadsBothDomains && step.Outputs.Any(output => output.Name == TargetDomain);
-        return Config.Task == Tasks.Tensors || (Data.TrueForAll(step.IsImage) && (Data.Count == 1 || translates));
+        var translates = ReadsBothDomains && Probe.Outputs.Any(output => output.Name == TargetDomain);
+        return Config.Task == Tasks.Tensors || (Images.Count == Data.Count && (Data.Count == 1 || translates));
     }
 
-    private List<StepRow> ChooseRows()
+    /// <summary>Returns lists of rows that all get the same random numbers.</summary>
+    private List<List<StepRow>> ChooseSeries()
+    {
+        var rows = ChooseRows();
+        var addsLabels = Data.Count == 0 || arguments.IsGiven(Input) || Conditions.Length > 0;
+        if (ReadsLabel && addsLabels)
+        {
+            return AddLabels(rows);
+        }
+
+        return [rows ?? [new StepRow("sample", "")]];
+    }
+
+    /// <summary>Returns null if the step reads nothing, or only a label.</summary>
+    private List<StepRow>? ChooseRows()
     {
         if (Data.Count == 0)
         {
-            return ReadsLabel ? AddLabels(rows: null) : [new StepRow(0, "sample", "")];
+            return null;
         }
 
         if (arguments.GetValue(Input) is { Length: > 0 } paths)
         {
-            var given = Config.Task == Tasks.Tensors ? ReadPack(paths) : ReadImages(paths);
-            return ReadsLabel ? AddLabels(given) : given;
+            return Config.Task == Tasks.Tensors ? ReadPack(paths) : ReadImages(paths);
         }
 
-        var data = new StepRows(
-            inference.Checkpoint.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null)
-        );
-        step.RequireInputs(data);
-        if (Conditions.Length == 0)
-        {
-            return [.. data.ChooseShown().Select(data.Get)];
-        }
-
-        return ReadsLabel
-            ? AddLabels([.. data.ChooseShown().Select(data.Get)])
-            : [.. ResolveConditions(names: null, data.Count).Select(data.Get)];
+        var data = OpenRows(inference, arguments);
+        var indexes = Conditions.Length == 0 || ReadsLabel ? data.ChooseShown() : ResolveConditions(names: null, data.Count);
+        return [.. indexes.Select(data.Get)];
     }
 
     private IEnumerable<int> ResolveConditions(IReadOnlyList<string>? names, int count) =>
@@ -155,7 +217,7 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
 
     /// <summary>Returns each row with each label of --condition.</summary>
     /// <param name="rows">Null if a label is all that the step reads.</param>
-    private List<StepRow> AddLabels(List<StepRow>? rows)
+    private List<List<StepRow>> AddLabels(List<StepRow>? rows)
     {
         var labels = CreateLabels(inference.Checkpoint, Conditions)
             ?? throw new CommandException(
@@ -168,43 +230,35 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
             [] => Enumerable.Range(0, Math.Min(labels.Conditions, UsualLabels)),
             _ => ResolveConditions(labels.ClassNames, labels.Classes),
         };
-        return [.. numbers.SelectMany(label => NameRows(label).Select(row => row.WithLabel(labels, label)))];
+        var labelled = numbers.Select(label => NameRows(label).ConvertAll(row => row.WithLabel(labels, label)));
 
-        IEnumerable<StepRow> NameRows(int label)
+        // All attributes get the same random numbers, so that their samples can be compared.
+        return labels.Vectors is null ? [[.. labelled.SelectMany(list => list)]] : [.. labelled];
+
+        List<StepRow> NameRows(int label)
         {
-            // All attributes get the same random numbers, so that their samples can be compared.
-            var number = labels.Vectors is null ? label : 0;
             var name = ConditionNames.FileNameOf(label, labels.NameOf(label));
-            return rows?.Select(row => row with { Name = $"{name}/{row.Name}" }) ?? [new StepRow(number, name, "")];
+            return rows?.ConvertAll(row => row with { Name = $"{name}/{row.Name}" }) ?? [new StepRow(name, "")];
         }
     }
 
     private List<StepRow> ReadPack(string[] paths)
     {
-        if (paths is not [var path] || !File.Exists(path) || !DatasetCatalog.Exists(path))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--input {string.Join(' ', paths)}: expected one file NAME.pack with the tensors {string.Join(", ", Data.Select(one => one.Name))}; write it with divco.write_pack"
-            );
-        }
-
-        var config = Config with { Dataset = Config.Dataset with { Path = Path.GetFullPath(path) } };
-        var rows = new StepRows(DatasetCatalog.Open(config, Split.Train, dataRoot: null));
-        step.RequireInputs(rows);
+        var rows = OpenPack(paths, Config);
         return [.. Enumerable.Range(0, rows.Count).Select(rows.Get)];
     }
 
     private List<StepRow> ReadImages(string[] paths)
     {
-        var isSecond = arguments.GetValue(From) == "B" || Data is [{ Name: "b" or "target" }];
-        var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference);
-        var width = (int)Data[0].Shape[2];
-        var height = (int)Data[0].Shape[1];
-        if (inputs.Images.Count(image => image.Size is { } own && own != (width, height)) is > 0 and var others)
+        var isSecond = arguments.GetValue(From) == "B" || Data is ["b" or "target"];
+        var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference.Runner);
+        var width = (int)Images[0].Shape[2];
+        var height = (int)Images[0].Shape[1];
+        var others = inputs.Images.Count(image => image.Size is { } own && own != (width, height));
+        if (IsScaled && others > 0)
         {
             terminal.WriteRemark(
-                $"{DescribeScaling(Config)} {CountText.Format(others, "image")} to {width} x {height}, as in training; the step takes no other size"
+                $"{DescribeScaling(Config)} {CountText.Format(others, "image")} to {width} x {height}, as in training; if the step takes any size, use --size input"
             );
         }
 
@@ -214,7 +268,7 @@ internal sealed class StepGeneration(TrainedStep step, Inference inference, Pars
             inference.Runner.Abort.ThrowIfCancellationRequested();
             try
             {
-                rows.Add(StepRow.FromImage(image, Data, Config));
+                rows.Add(StepRow.FromImage(image, Images, Config, IsScaled));
             }
             catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
             {

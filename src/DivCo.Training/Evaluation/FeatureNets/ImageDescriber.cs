@@ -10,7 +10,7 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 internal sealed class ImageDescriber(Dataset data, int channels, ImageSize size) : IDisposable
 {
     // With 160 images, the third stage adds time and bias, and didn't rank checkpoints better.
-    private readonly ILayoutNet _net = PhotoFeatures.Suit(data, channels)
+    private readonly ILayoutNet _net = ImageDescription.ArePhotos(data, channels)
         ? new PhotoFeatures(size, stages: 2, ComputeDevice.Cpu)
         : new FixedFilters(channels, size, ComputeDevice.Cpu, regions: 1);
 

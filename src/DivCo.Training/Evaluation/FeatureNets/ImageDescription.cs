@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Data;
 using DivCo.Training.Export;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
@@ -10,6 +11,13 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 internal sealed record ImageDescription(float[] Features, float[] Layout, float[] Thumbnail)
 {
     public const int ThumbnailSide = 16;
+
+    /// <summary>
+    /// Returns true if images of a data set get the <see cref="PhotoFeatures"/>, and false if they get the <see cref="FixedFilters"/>. The synthetic
+    /// sets have only plain shapes, which the filters describe at a fraction of the cost.
+    /// </summary>
+    /// <param name="data">Null for a step's own Dataset.</param>
+    public static bool ArePhotos(Dataset? data, int channels) => channels is 1 or 3 && data?.IsSynthetic != true;
 
     /// <param name="image">[channels, H, W].</param>
     public static float[] CreateThumbnail(ReadOnlySpan<float> image, ImageSize size) =>

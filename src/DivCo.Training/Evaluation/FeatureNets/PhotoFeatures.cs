@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Data;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -29,12 +28,6 @@ internal sealed class PhotoFeatures(ImageSize size, int stages, ComputeDevice de
     public int Length => ResNet18.Widths.Take(1..stages).Sum() + (HasPatches ? ResNet18.Widths[1] : 0);
 
     private bool HasPatches => size.Pixels > MostPixels;
-
-    /// <summary>
-    /// Returns true if images of a data set get these features, and false if they get the <see cref="FixedFilters"/>. The synthetic sets have only
-    /// plain shapes, which the filters describe at a fraction of the cost.
-    /// </summary>
-    public static bool Suit(Dataset data, int channels) => channels is 1 or 3 && !data.IsSynthetic;
 
     /// <summary>Returns the size at which the network sees a whole image.</summary>
     public static ImageSize Shrink(ImageSize size)

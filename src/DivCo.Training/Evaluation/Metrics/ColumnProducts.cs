@@ -19,7 +19,7 @@ internal sealed class ColumnProducts
     private const int TileWidth = 4;
 
     /// <summary>Number of columns of B that stay in the cache while all of A passes by.</summary>
-    private const int BlockWidth = 16;
+    private const int BlockWidth = 32;
 
     private readonly int _length;
     private readonly int _count;
@@ -48,6 +48,23 @@ internal sealed class ColumnProducts
     public static Matrix<double> Compute(Matrix<double> left, Matrix<double> right) =>
         new ColumnProducts(left).Multiply(right);
 
+    /// <summary>Returns AᵀB, if that's known to be symmetric. It takes half the time.</summary>
+    public static Matrix<double> ComputeSymmetric(Matrix<double> left, Matrix<double> right)
+    {
+        var products = new ColumnProducts(left).Multiply(right, skipsLowerHalf: true);
+        var values = products.AsColumnMajorArray();
+        var size = products.RowCount;
+        for (var column = 0; column < size; column++)
+        {
+            for (var row = column + 1; row < size; row++)
+            {
+                values[(column * size) + row] = values[(row * size) + column];
+            }
+        }
+
+        return products;
+    }
+
     /// <summary>Returns the inner product of each column of a dense matrix with itself.</summary>
     public static double[] SumSquares(Matrix<double> matrix)
     {
@@ -66,7 +83,9 @@ internal sealed class ColumnProducts
 
     /// <summary>Returns AᵀB.</summary>
     /// <param name="right">The dense matrix B, with as many rows as A.</param>
-    public Matrix<double> Multiply(Matrix<double> right)
+    public Matrix<double> Multiply(Matrix<double> right) => Multiply(right, skipsLowerHalf: false);
+
+    private Matrix<double> Multiply(Matrix<double> right, bool skipsLowerHalf)
     {
         ArgumentOutOfRangeException.ThrowIfNotEqual(right.RowCount, _length, nameof(right));
         var values = right.AsColumnMajorArray();
@@ -75,14 +94,14 @@ internal sealed class ColumnProducts
         for (var block = 0; block < right.ColumnCount; block += BlockWidth)
         {
             var end = Math.Min(block + BlockWidth, right.ColumnCount);
-            for (var panel = 0; panel < _panels.Length; panel++)
+            var bottom = skipsLowerHalf ? end : _count;
+            for (var top = 0; top < bottom; top += PanelWidth)
             {
-                var top = panel * PanelWidth;
                 var height = Math.Min(PanelWidth, _count - top);
                 for (var first = block; first < end; first += TileWidth)
                 {
                     var width = Math.Min(TileWidth, end - first);
-                    MultiplyTile(_panels[panel], values.AsSpan(first * _length, width * _length), tile);
+                    MultiplyTile(_panels[top / PanelWidth], values.AsSpan(first * _length, width * _length), tile);
                     for (var i = 0; i < width; i++)
                     {
                         tile.Slice(i * PanelWidth, height).CopyTo(products.AsSpan(((first + i) * _count) + top));

@@ -31,7 +31,7 @@ internal sealed class FrechetDistance
         _fitted = fitted;
         _factor = Factor(real);
         var covariance = Matrix<double>.Build.Dense(fitted.Mean.Length, fitted.Mean.Length, fitted.Covariance);
-        var product = ColumnProducts.Compute(_factor, ColumnProducts.Compute(covariance, _factor));
+        var product = ColumnProducts.ComputeSymmetric(_factor, ColumnProducts.Compute(covariance, _factor));
         var decomposition = new SymmetricEigen(product);
         _eigenvalues = [.. decomposition.Values.Select(value => Math.Max(0, value))];
         _eigenvectors = decomposition.Vectors;

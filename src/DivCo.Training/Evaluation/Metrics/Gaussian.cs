@@ -28,7 +28,7 @@ internal sealed record Gaussian(double[] Mean, double[] Covariance)
         for (var start = 0; start < rows.Count; start += BlockRows)
         {
             var features = rows.Centre(mean, start, BlockRows).Transpose();
-            var scatter = ColumnProducts.Compute(features, features);
+            var scatter = ColumnProducts.ComputeSymmetric(features, features);
             TensorPrimitives.Add<double>(covariance, scatter.AsColumnMajorArray(), covariance);
         }
 

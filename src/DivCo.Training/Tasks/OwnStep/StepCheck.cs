@@ -65,7 +65,6 @@ public static class StepCheck
                 }
             }
 
-            faults.Try(() => TrySample(task));
             faults.ThrowIfAny();
             return task;
         });
@@ -250,30 +249,6 @@ public static class StepCheck
             using var arithmetic = task.Device.Backward();
             terms.sum().backward();
         }
-    }
-
-    private static void TrySample(StepTask task)
-    {
-        var step = task.Tensors.File.Description;
-        if (step.Sample is null)
-        {
-            return;
-        }
-
-        using var scope = NewDisposeScope();
-        using var sampler = new StepSampler(task.Tensors.File, task.Config, task.Device);
-        foreach (var (copy, tensors) in sampler.State.Zip(task.State))
-        {
-            copy.CopyFrom(tensors);
-        }
-
-        var source = BatchSource.For(task.Dataset);
-        var row = source.Fields.Select(field => field.Name).Zip(source.ReadRow(0)).ToDictionary();
-        TryMethod(step.Sample, task.Config, () =>
-        {
-            var sample = sampler.Sample(row, step: 0, seed: 0, row: 0, draw: 0);
-            TryMethod(step.Measure ?? step.Sample, task.Config, () => sampler.Measure(row, sample, step: 0, row: 0));
-        });
     }
 
     private static void TryMethod(StepMethod method, TrainingConfig config, Action run)

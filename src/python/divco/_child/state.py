@@ -100,7 +100,8 @@ class State:
         for key, value in self._step.module.state_dict(keep_vars=True).items():
             if id(value) in names:
                 keys[names[id(value)]].append(key)
-        return {name: own for name, own in keys.items() if own != [name]}
+        # A hook may put copies of parameters into the state_dict. Only a buffer can be left out of it.
+        return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
 
     def capture_extra_state(self) -> Captured:
         encoder = trees.Encoder(self._step.device)
@@ -143,7 +144,7 @@ class State:
     @torch.no_grad()
     def load(self, weights: StoredFile, optimizer: StoredFile) -> None:
         """Replaces the state. Raises ChangedError, before it changes anything, if the files belong to another step."""
-        tree = _read_tree(optimizer)
+        tree = read_tree(optimizer)
         self._check(weights, tree)
         for name, tensor in self._step.tensors.items():
             if name in weights:
@@ -176,7 +177,7 @@ class State:
                 is_stored = name in optimizer and taken.get(buffer.name, False) is None
                 copy.copy_(optimizer.read(name) if is_stored else buffer.tensor)
 
-        tree = _read_tree(optimizer) if _TREE in optimizer else {"optimizers": {}, "extra_state": {}}
+        tree = read_tree(optimizer) if _TREE in optimizer else {"optimizers": {}, "extra_state": {}}
 
         def decode(value: Any) -> Any:
             return trees.decode(value, optimizer.read, self._step.device)
@@ -233,7 +234,8 @@ def _choose_stored(step: Step) -> set[str]:
     return stored
 
 
-def _read_tree(optimizer: StoredFile) -> dict[str, Any]:
+def read_tree(optimizer: StoredFile) -> dict[str, Any]:
+    """Returns the JSON text of the optimizer's file: that of `State.capture`, and "frozen"."""
     text = optimizer.read(_TREE)
     return json.loads(bytes(tensors.view_memory(text)))
 

@@ -24,6 +24,7 @@ from .errors import StepError, format_traceback
 from .gpu import Device
 from .losses import Losses
 from .optimizers import Optimizers
+from .sampling import Checkpoint, Session, copy_buffers
 from .seeds import Generators
 from .state import State, StoredFile
 from .step import Step
@@ -85,6 +86,7 @@ class Worker:
         Generators(device=device).seed(seed, "optimizers")
         self.optimizers = Optimizers(self.step)
         self._buffers = BufferChanges(self.step)
+        self._first_buffers = copy_buffers(self.step)
         self._places = {name: Places(self.step.list_weights(name), self._buffers) for name in self.step.updates}
         return {
             "name": self.step.name,
@@ -225,6 +227,33 @@ class Worker:
     def start_from(self, weights: int, optimizer: int, *, entries: list[list[Json]], step: int, taken: Json) -> None:
         """See `State.start_from`."""
         self.state.start_from(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]), step, taken)
+
+    def begin_sampling(self, *weights: int, entries: list[Json], frozen: Json, step: int, seed: int) -> Json:
+        """Lends the step to a `Session`, with a checkpoint's weights or with its own. Needs only `open` before it.
+
+        Until `end_sampling`, the server sends only the messages in between.
+        """
+        checkpoint = Checkpoint(StoredFile(weights[0], entries), frozen, self._first_buffers) if weights else None
+        self._session = Session(self.step, self.rows, self.device, self._switches, checkpoint, step, seed)
+        return {"has_extra_state": self._session.has_extra_state}
+
+    def load_extra_state(self, optimizer: int, *, entries: list[Json]) -> None:
+        self._session.load_extra_state(StoredFile(optimizer, entries))
+
+    def probe_sample(self, file: int, **fields: Any) -> Json:
+        with self._checking_device():
+            return self._session.probe(file, **fields)
+
+    def read_rows(self, file: int, results: int, **fields: Any) -> list[Json]:
+        return self._session.read_rows(file, results, **fields)
+
+    def sample(self, file: int, results: int, **fields: Any) -> list[Json]:
+        with self._checking_device():
+            return self._session.sample(file, results, **fields)
+
+    def end_sampling(self) -> None:
+        self._session.close()
+        del self._session
 
     def read_batch(self, batch: Json) -> dict[str, Any]:
         """Returns new tensors on the device. Each has its own allocation, because alignment can choose kernels."""

@@ -1,0 +1,120 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Hardware;
+using DivCo.Training.Export;
+using DivCo.Training.Python;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The checkpoint of a user's step, whose code a command runs in a child. The child starts when it's first needed.</summary>
+internal sealed class StepInference : IDisposable
+{
+    private readonly Lazy<OfflineStep> _step;
+    private readonly Terminal _terminal;
+
+    private StepInference(OfflineCheckpoint checkpoint, StepHost host, bool loadsData, Terminal terminal)
+    {
+        Checkpoint = checkpoint;
+        Runner = new BatchRunner(Threads: 1, host.Kill) { Progress = Inference.CreateProgress(terminal) };
+        _terminal = terminal;
+        _step = new(() => Start(host, loadsData));
+    }
+
+    public OfflineCheckpoint Checkpoint { get; }
+
+    public BatchRunner Runner { get; }
+
+    /// <summary>Finds the step's code and the device that a command names, and calls <paramref name="use"/>.</summary>
+    /// <exception cref="CommandException">The user doesn't trust the code, or it fails.</exception>
+    public static void Run(
+        OfflineCheckpoint checkpoint,
+        ParseResult arguments,
+        Terminal terminal,
+        Action<StepInference> use,
+        CancellationToken cancel
+    )
+    {
+        var located = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).LocateImages(arguments.GetValue(Arguments.Dataset));
+        var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
+        using var inference = new StepInference(located, host, loadsData: !arguments.IsGiven(GenerateCommand.Input), terminal);
+        try
+        {
+            use(inference);
+        }
+        catch (StepException e)
+        {
+            cancel.ThrowIfCancellationRequested();
+            string[] advice = e.Fault is StepFault.Shortage or StepFault.Device && host.Gpu is not null
+                ? ["to compute without the GPU, use --devices cpu"]
+                : [];
+            throw new CommandException(ExitCode.Failed, [e.Message, .. advice]);
+        }
+    }
+
+    /// <summary>Returns rows of the trial's data.</summary>
+    /// <param name="split">test or train. Null for the held-out rows, or the training rows if there are none.</param>
+    /// <exception cref="CommandException">The rows are missing or damaged.</exception>
+    public StepRows OpenRows(string? split)
+    {
+        if (Checkpoint.Config.Dataset.Name != KnownDataset.Python)
+        {
+            return new StepRows(Checkpoint.OpenRows(split));
+        }
+
+        if (_step.Value.FindRows(areHeldOut: split != "train") is { } rows)
+        {
+            return rows;
+        }
+
+        if (split is not null)
+        {
+            throw new CommandException(ExitCode.Usage, "the step's data has no held-out rows; use the training rows, or give divco.Data the argument held_out");
+        }
+
+        _terminal.WriteRemark(OfflineCheckpoint.NoHeldOutWarning);
+        return OpenRows("train");
+    }
+
+    /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
+    /// <param name="example">The row with which to probe the step.</param>
+    /// <param name="seed">Seed of the samples. Null for the trial's.</param>
+    /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
+    public T Use<T>(StepRow example, ulong? seed, bool measures, Func<TrainedStep, T> use) =>
+        _step.Value.Use(new(Checkpoint.Config, example, Runner) { Seed = seed, Measures = measures }, use);
+
+    public void Dispose()
+    {
+        if (_step.IsValueCreated)
+        {
+            _step.Value.Dispose();
+        }
+    }
+
+    private static async Task<StepHost> FindHostAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var devices = await LocalMachine.ResolveDevicesAsync(Inference.ReadDeviceChoice(arguments), terminal, cancel, forSteps: true);
+        var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
+        return new(StepHardware.DescribeClass(gpu?.Hardware))
+        {
+            Gpu = gpu?.Id,
+            Printed = terminal.WriteRemark,
+            Kill = cancel,
+        };
+    }
+
+    private OfflineStep Start(StepHost host, bool loadsData)
+    {
+        var step = new OfflineStep(Checkpoint.Config, Checkpoint.Folder, Checkpoint.Manifest, host, loadsData);
+        if (step.HasOtherRows)
+        {
+            _terminal.WriteRemark("warning: the step's Dataset has other rows than in the training, so results may differ from earlier ones");
+        }
+
+        return step;
+    }
+}

@@ -1,0 +1,47 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Python;
+
+namespace DivCo.Training.Export;
+
+/// <summary>A user's step in a child that only makes samples. It has the trial's arguments and seed, and needs no proof.</summary>
+public sealed class OfflineStep : IDisposable
+{
+    private readonly PythonStep _step;
+    private readonly StepCheckpoint _checkpoint;
+
+    /// <summary>Starts a child, and runs the user's code there.</summary>
+    /// <param name="folder">The checkpoint's folder.</param>
+    /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
+    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="CheckpointException">The checkpoint is damaged.</exception>
+    public OfflineStep(TrainingConfig config, string folder, CheckpointManifest manifest, StepHost host, bool loadsData)
+    {
+        _checkpoint = StepCheckpoint.Read(folder, manifest);
+        try
+        {
+            _step = PythonStep.Open(config, host, loadsData, host.Kill);
+        }
+        catch
+        {
+            _checkpoint.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>True if the step's own Dataset is open, and differs from that of the training.</summary>
+    public bool HasOtherRows => _step.Definition.Rows is { } rows && rows.Fingerprint != _checkpoint.Outline.Rows;
+
+    /// <summary>Returns rows of the step's own Dataset. Null if it has none of that kind, or isn't open.</summary>
+    public StepRows? FindRows(bool areHeldOut) => StepRows.Find(_step.Definition, areHeldOut);
+
+    /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
+    /// <exception cref="StepException">The step's frozen tensors aren't those of the training, or its code has failed.</exception>
+    public T Use<T>(SampleOptions options, Func<TrainedStep, T> use) => TrainedStep.Use(_step, _checkpoint, options, use);
+
+    public void Dispose()
+    {
+        _step.Dispose();
+        _checkpoint.Dispose();
+    }
+}

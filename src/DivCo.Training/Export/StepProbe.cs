@@ -1,0 +1,95 @@
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Rules;
+
+namespace DivCo.Training.Export;
+
+/// <summary>The findings of one call of a step's methods <c>sample</c> and <c>measure</c>.</summary>
+/// <param name="Batch">The tensors of a row of the data.</param>
+/// <param name="Outputs">The tensors of a sample. Empty if the step has no method <c>sample</c>.</param>
+/// <param name="Inputs">Names of the values of the data that <c>sample</c> reads. A Dataset's may be no tensors.</param>
+/// <param name="Sized">Names of the tensors of which <c>sample</c> reads only the shape.</param>
+/// <param name="IsRandom">True if <c>sample</c> draws random numbers.</param>
+/// <param name="Measures">Names of the results of <c>measure</c>. Empty if the step has no such method.</param>
+/// <param name="Rows">Number of rows that each call of <c>sample</c> gets.</param>
+public sealed record StepProbe(
+    IReadOnlyList<TensorField> Batch,
+    IReadOnlyList<TensorField> Outputs,
+    IReadOnlyList<string> Inputs,
+    IReadOnlyList<string> Sized,
+    bool IsRandom,
+    IReadOnlyList<string> Measures,
+    int Rows
+)
+{
+    /// <summary>The most samples or metrics of a step. Workers pass their latest reports on in a message of limited size.</summary>
+    private const int MaxResults = 32;
+
+    private const int LongestSampleName = 64;
+
+    /// <summary>The images [C, H, W] of the data for which there is a sample with the same name and shape.</summary>
+    internal IEnumerable<TensorField> GeneratedImages =>
+        from sample in Outputs
+        join real in Batch on sample.Name equals real.Name
+        where !sample.IsInteger && real is { IsInteger: false, Shape: [> 0, > 0, > 0] }
+        where real.Shape.SequenceEqual(sample.Shape)
+        select real;
+
+    /// <summary>Returns the names of the metrics by which a sweep can rank the step's checkpoints, except for the losses.</summary>
+    public IReadOnlyList<string> ListMetrics()
+    {
+        List<string> names = [.. Measures];
+        if (GeneratedImages.Any())
+        {
+            names.AddRange(MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap);
+            names.AddRange(IsRandom ? [MetricNames.Diversity] : []);
+        }
+
+        return names;
+    }
+
+    /// <summary>Checks the names of samples, which become those of folders, and the names of metrics.</summary>
+    /// <exception cref="TrainingConfigException">The message has a line for each error.</exception>
+    internal static void CheckNames(IReadOnlyCollection<string> samples, IReadOnlyCollection<string> measures)
+    {
+        if (FindErrors(samples, measures).ToList() is [_, ..] errors)
+        {
+            throw new TrainingConfigException(string.Join('\n', errors.Select(error => $"trial.step: {error}.")));
+        }
+    }
+
+    private static IEnumerable<string> FindErrors(
+        IReadOnlyCollection<string> samples,
+        IReadOnlyCollection<string> measures
+    )
+    {
+        var most = Math.Max(samples.Count, measures.Count);
+        if (most > MaxResults)
+        {
+            yield return $"it returns {most} samples or metrics, but at most {MaxResults} are allowed; join or remove some";
+            yield break;
+        }
+
+        foreach (var name in samples.Where(name => !IsSampleName(name)))
+        {
+            yield return $"'{Violation.Shorten(name)}' can't name a sample; use 1 to {LongestSampleName} letters, digits, hyphens and underscores";
+        }
+
+        foreach (var name in measures)
+        {
+            if (!StepFields.IsName(name))
+            {
+                yield return $"'{Violation.Shorten(name)}' can't name a metric; use 1 to {StepFields.MaxNameLength} printable characters";
+            }
+            else if (name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || KnownMetrics.All.Contains(name))
+            {
+                yield return $"its metric {name} has the name of a loss or of a built-in metric; rename it";
+            }
+        }
+    }
+
+    private static bool IsSampleName(string name) =>
+        name.Length is > 0 and <= LongestSampleName
+        && name.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '_' or '-');
+}

@@ -1,0 +1,233 @@
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Python;
+
+namespace DivCo.Training.Export;
+
+/// <summary>The messages of <c>divco/_child/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
+/// <remarks>Every method may throw a <see cref="StepException"/>.</remarks>
+internal sealed class StepSampler(StepProcess child) : IDisposable
+{
+    private const string Floats = "F32";
+    private const string Integers = "I64";
+    private const int MaxRank = 8;
+
+    private readonly SharedFile _rows = new();
+    private readonly SharedFile _results = new();
+
+    /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
+    /// <param name="checkpoint">Null for the weights that the step has now.</param>
+    public bool Begin(StepCheckpoint? checkpoint, ulong seed)
+    {
+        var request = new
+        {
+            checkpoint?.Weights.Entries,
+            checkpoint?.Outline.Frozen,
+            Step = checkpoint?.Manifest.Step ?? 0,
+            Seed = seed,
+        };
+        return child.Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle]).HasExtraState;
+    }
+
+    /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
+    public void LoadExtraState(StepCheckpoint checkpoint)
+    {
+        using var optimizer = TensorFile.Read(checkpoint.Folder, CheckpointReader.OptimizerFile, checkpoint.Manifest);
+        child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
+    }
+
+    public void End() => child.Call("end_sampling", new { });
+
+    /// <param name="rows">Number of rows in a batch, unless the child finds that it must be 1.</param>
+    /// <param name="measures">True to call <c>measure</c> too.</param>
+    public StepProbe Probe(StepRow row, int rows, bool measures)
+    {
+        var request = new
+        {
+            Batch = WriteBatch([row], later: [], blanks: []),
+            Count = rows,
+            Measures = measures,
+        };
+        var found = child.Call<Probed>("probe_sample", request, _rows.Handle);
+        if (found.Rows != 1 && found.Rows != rows)
+        {
+            throw child.Reject($"it asks for batches of {found.Rows} rows");
+        }
+
+        StepProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measures);
+        return new(
+            [.. found.Batch.Select(ToField)],
+            [.. found.Outputs.Select(ToField)],
+            found.Inputs,
+            found.Sized,
+            found.IsRandom,
+            found.Measures,
+            found.Rows
+        );
+    }
+
+    /// <summary>Returns the data of a batch's rows.</summary>
+    public List<SampleResult> Read(SampleBatch batch, SampleRequest request)
+    {
+        var fields = new
+        {
+            Batch = WriteBatch(batch.Rows, batch.Later, blanks: []),
+            batch.Count,
+            Wanted = ListWanted(batch, request),
+        };
+        return Call("read_rows", fields, batch, request);
+    }
+
+    /// <summary>Returns the samples of a batch's rows.</summary>
+    /// <param name="blanks">Tensors of zeros for rows that lack them.</param>
+    public List<SampleResult> Sample(SampleBatch batch, SampleRequest request, IReadOnlyList<TensorField> blanks)
+    {
+        var fields = new
+        {
+            Batch = WriteBatch(batch.Rows, batch.Later, blanks),
+            batch.Count,
+            batch.Number,
+            Measured = batch.CountWithin(request.Measured),
+            Wanted = ListWanted(batch, request),
+        };
+        var samples = Call("sample", fields, batch, request);
+        foreach (var sample in samples)
+        {
+            StepProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], [.. sample.Measures.Keys]);
+        }
+
+        return samples;
+    }
+
+    public void Dispose()
+    {
+        _rows.Dispose();
+        _results.Dispose();
+    }
+
+    private static object ListWanted(SampleBatch batch, SampleRequest request) =>
+        new
+        {
+            Kept = batch.CountWithin(request.Kept),
+            request.Names,
+            Described = batch.CountWithin(request.Described),
+            Images = request.Images.Select(image => new
+            {
+                image.Field.Name,
+                image.Field.Shape,
+                image.Weights,
+            }),
+        };
+
+    private static int[] ListIndexes(IReadOnlyList<StepRow> rows) => [.. rows.Select(row => row.Place!.Value.Index)];
+
+    /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
+    private object WriteBatch(
+        IReadOnlyList<StepRow> rows,
+        IEnumerable<IReadOnlyList<StepRow>> later,
+        IReadOnlyList<TensorField> blanks
+    )
+    {
+        if (rows[0].Place is { } place)
+        {
+            return new
+            {
+                Rows = ListIndexes(rows),
+                place.IsHeldOut,
+                Later = later.Select(ListIndexes),
+            };
+        }
+
+        // A row is often in a batch several times, and reading it may decode an image.
+        var read = rows.Distinct().ToDictionary(row => row, ReadRow);
+        List<TensorEntry> entries = [];
+        var offset = 0L;
+        foreach (var (position, (field, _)) in read[rows[0]].Index())
+        {
+            entries.Add(new(field.Name, field.IsInteger ? Integers : Floats, [rows.Count, .. field.Shape]) { Offset = offset });
+            foreach (var bytes in rows.Select(row => read[row][position].Bytes))
+            {
+                _rows.Write(offset, bytes);
+                offset += bytes.Length;
+            }
+        }
+
+        return new { Tensors = entries, Size = rows.Count };
+
+        List<RowTensor> ReadRow(StepRow row) =>
+            [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];
+    }
+
+    private List<SampleResult> Call(string kind, object fields, SampleBatch batch, SampleRequest request)
+    {
+        var answers = child.Call<List<AnsweredRow>>(kind, fields, _rows.Handle, _results.Handle);
+        var described = batch.CountWithin(request.Described);
+        if (answers.Count != batch.Count || answers.Where(HasWrongDescriptions).Any())
+        {
+            throw child.Reject($"its answer to {kind} doesn't fit the rows");
+        }
+
+        var bytes = answers.SelectMany(answer => answer.Descriptions.SelectMany(parts => parts).Concat(answer.Tensors)).Sum(entry => (long)ToField(entry).Bytes);
+        if (bytes > _results.Length)
+        {
+            throw child.Reject($"its answer to {kind} has more bytes than its file");
+        }
+
+        return answers.ConvertAll(answer => new SampleResult(
+            [.. answer.Tensors.Select(ReadTensor)],
+            answer.Measures,
+            [.. answer.Descriptions.Select(parts => Array.ConvertAll(parts, part => ReadTensor(part).ToFloats()))]
+        ));
+
+        bool HasWrongDescriptions(AnsweredRow answer, int row) =>
+            answer.Descriptions.Count != (row < described ? request.Images.Count : 0)
+            || answer.Descriptions.Any(parts => parts.Length != 3);
+    }
+
+    private RowTensor ReadTensor(TensorEntry entry)
+    {
+        var tensor = RowTensor.CreateZeros(ToField(entry));
+        if (entry.Offset is not (>= 0 and var offset) || offset > _results.Length - tensor.Bytes.Length)
+        {
+            throw child.Reject("a tensor lies outside its file");
+        }
+
+        _results.Read(offset, tensor.Bytes);
+        return tensor;
+    }
+
+    private TensorField ToField(TensorEntry entry)
+    {
+        if (entry.Dtype is not (Floats or Integers) || entry.Shape.Any(side => side < 0))
+        {
+            throw child.Reject("a tensor has an impossible type or shape");
+        }
+
+        var bytes = entry.Shape.Aggregate(entry.Dtype == Integers ? 8.0 : 4.0, (product, side) => product * Math.Max(1, side));
+        return entry.Shape.Count <= MaxRank && bytes <= Array.MaxLength
+            ? new(entry.Name, [.. entry.Shape], entry.Dtype == Integers)
+            : throw new StepException(
+                StepFault.Refused,
+                $"one row of {Violation.Shorten(entry.Name)} has {entry.Shape.Count} axes and {bytes:N0} bytes; samples and their data may have {MaxRank} axes and 2 GiB"
+            );
+    }
+
+    private sealed record Begun(bool HasExtraState);
+
+    private sealed record Probed(
+        IReadOnlyList<TensorEntry> Batch,
+        IReadOnlyList<TensorEntry> Outputs,
+        IReadOnlyList<string> Inputs,
+        IReadOnlyList<string> Sized,
+        bool IsRandom,
+        IReadOnlyList<string> Measures,
+        int Rows
+    );
+
+    private sealed record AnsweredRow(
+        IReadOnlyList<TensorEntry> Tensors,
+        IReadOnlyList<TensorEntry[]> Descriptions,
+        IReadOnlyDictionary<string, double> Measures
+    );
+}

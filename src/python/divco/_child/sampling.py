@@ -1,0 +1,472 @@
+"""Calls a step's methods `sample` and `measure` with a checkpoint's weights, and leaves no trace in the training."""
+
+import contextlib
+import dataclasses
+import functools
+import pathlib
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from . import features, objects, tensors, trees
+from .data import Request, Rows
+from .errors import ChangedError, StepError, format_names
+from .gpu import Device
+from .seeds import Generators
+from .state import AVERAGE, StoredFile, read_tree
+from .step import CONSTANT, Batch, Step, create_batch
+from .switches import Switches
+
+Json = dict[str, Any]
+
+_MOST_DESCRIBED_VALUES = 1 << 22
+_MOST_DESCRIBED_IMAGES = 16
+
+
+@dataclasses.dataclass
+class _Row:
+    """The tensors of one row, without the axis of the rows, and the results of `measure`."""
+
+    tensors: dict[str, Tensor]
+    measures: dict[str, float] = dataclasses.field(default_factory=dict)
+
+
+@dataclasses.dataclass
+class Checkpoint:
+    """The tensors of a checkpoint.
+
+    Attributes:
+        frozen: The checksums of those that it leaves out.
+        first_buffers: The result of `copy_buffers` before any training. The training may have gone on since the
+            checkpoint, and changed a buffer for the first time.
+    """
+
+    weights: StoredFile
+    frozen: Mapping[str, str]
+    first_buffers: Mapping[str, Tensor]
+
+    def check(self, step: Step) -> None:
+        """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
+        live = step.tensors
+        if changed := _list_changed(live | self.first_buffers, self.frozen):
+            raise ChangedError(
+                f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
+                "hold them; restore the files that the step loads them from, or the PyTorch that has created them"
+            )
+        stored = self.weights.entries
+        for name, tensor in live.items():
+            if name not in self.frozen and stored.get(name, {}).get("shape") != list(tensor.shape):
+                raise ChangedError(f"the step's tensor {name} is new, or has another shape than in the checkpoint")
+        if gone := [name for name in stored if name not in live and name.removesuffix(AVERAGE) not in live]:
+            raise ChangedError(f"the step no longer has the checkpoint's tensors {format_names(gone)}")
+
+    @torch.no_grad()
+    def load(self, step: Step) -> None:
+        """Gives the step the averages, or the weights that have none."""
+        for name, tensor in step.tensors.items():
+            if name in self.weights:
+                has_average = name + AVERAGE in self.weights
+                _overwrite(tensor, self.weights.read(name + AVERAGE if has_average else name))
+            elif name in self.first_buffers:
+                tensor.copy_(self.first_buffers[name])
+
+
+def copy_buffers(step: Step) -> dict[str, Tensor]:
+    """Returns a copy on the host of each buffer that an update may change."""
+    changing = [buffer for buffer in step.buffers.values() if buffer.rule != CONSTANT]
+    return {buffer.name: buffer.tensor.detach().to("cpu", copy=True) for buffer in changing}
+
+
+class Session:
+    """A step in eval() with a checkpoint's weights, until `close`.
+
+    The methods take a batch in one of two ways. For the step's own Dataset, "rows" has the indexes, and "is_held_out"
+    names the split. For the server's data, "tensors" has the name, type, shape and offset of each, in a file.
+
+    Args:
+        checkpoint: None for the weights that the step has now.
+        number: The step of these weights.
+        seed: Together with the number of a batch, it selects the random numbers of `sample`.
+
+    Raises ChangedError if the checkpoint belongs to other tensors than the step has.
+    """
+
+    def __init__(
+        self,
+        step: Step,
+        rows: Rows | None,
+        device: Device,
+        switches: Switches,
+        checkpoint: Checkpoint | None,
+        number: int,
+        seed: int,
+    ):
+        self._step = step
+        self._rows = rows
+        self._device = device
+        self._switches = switches
+        self._number = number
+        self._seed = seed
+        self._generators = Generators({"step": step.module}, device.name)
+        with contextlib.ExitStack() as undo:
+            if checkpoint is None:
+                undo.enter_context(_preserving(step, step.trained, frozen={}))
+            else:
+                checkpoint.check(step)
+                undo.enter_context(_preserving(step, checkpoint.weights.entries, checkpoint.frozen))
+                checkpoint.load(step)
+
+            # Other shapes and modes would make torch.compile start again, and change its choices for the training.
+            undo.enter_context(torch.compiler.set_stance("force_eager"))
+            step.module.eval()
+            self._undo = undo.pop_all()
+
+    @property
+    def has_extra_state(self) -> bool:
+        kinds = map(type, self._step.module.modules())
+        return any(kind.get_extra_state is not nn.Module.get_extra_state for kind in kinds)
+
+    def load_extra_state(self, optimizer: StoredFile) -> None:
+        """Calls `set_extra_state` with what a checkpoint's other file has."""
+        for path, state in read_tree(optimizer)["extra_state"].items():
+            layer = self._step.module.get_submodule(path)
+            layer.set_extra_state(trees.decode(state, optimizer.read, self._step.device))
+
+    def close(self) -> None:
+        """Gives the step its own state back. Raises StepError if that's impossible."""
+        self._undo.close()
+
+    def probe(self, file: int, batch: Json, count: int, measures: bool) -> Json:
+        """Calls `sample` on `count` copies of a batch's only row, and with `measures`, also `measure`.
+
+        Returns:
+            "batch", "outputs": The name, type and shape of each tensor of a row of the data, and of a sample.
+            "inputs": The names of the values that `sample` reads.
+            "sized": The names of the tensors of which it reads no more than the shape.
+            "is_random", "measures": True if it draws random numbers; the names of the results of `measure`.
+            "rows": The number of rows that a batch should have.
+        """
+        single = self._read(file, batch)
+        data = _split(single, 1)[0]
+        if self._is_larger_than_training(batch, data):
+            count = 1
+        watched = _WatchedBatch(create_batch(self._read(file, batch, copies=count), self._number), self._step)
+        self._generators.seed(self._seed, "probe")
+        before = objects.Snapshot({"generators": list(self._generators.by_path.values())})
+        results = self._call_sample(watched)
+        is_random = bool(before.list_changes())
+        if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
+            count = 1
+        sample = self._split_samples(results, count)[0]
+        return {
+            "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
+            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+            "inputs": [name for name in single if name in watched.inputs],
+            "sized": [name for name in single if name in watched.sized - watched.inputs],
+            "is_random": is_random,
+            "measures": list(self._call_measure(single, sample)) if measures else [],
+            "rows": count,
+        }
+
+    def read_rows(self, file: int, results: int, batch: Json, count: int, wanted: Json) -> list[Json]:
+        """Returns the first `count` rows of the data. See `_write` for `wanted`."""
+        parts = self._read_parts(file, batch, count)
+        rows = [_Row(row) for part, size in parts for row in _split(part, size)]
+        return _write(results, rows[:count], **wanted)
+
+    def sample(
+        self, file: int, results: int, batch: Json, count: int, number: int, measured: int, wanted: Json
+    ) -> list[Json]:
+        """Returns the samples of the first `count` rows. The other rows only fill the batch.
+
+        Args:
+            number: The position of the batch among those of one series.
+            measured: The number of rows for which to call `measure`.
+        """
+        rows: list[_Row] = []
+        for part, size in self._read_parts(file, batch, count):
+            first = len(rows)
+            unchanged = [_take_row(part, row, size) for row in range(min(size, measured - first))]
+            self._generators.seed(self._seed, "sample", number, first)
+            samples = self._split_samples(self._call_sample(create_batch(part, self._number)), size)
+            rows += map(_Row, samples)
+            for position, single in enumerate(unchanged, first):
+                self._generators.seed("measure", number, position)
+                rows[position].measures = self._call_measure(single, rows[position].tensors)
+        return _write(results, rows[:count], **wanted)
+
+    def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
+        if "tensors" in batch:
+            host = {entry["name"]: tensors.read(file, entry) for entry in batch["tensors"]}
+            return {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
+
+        request = Request(tuple((index, 0) for index in batch["rows"] * copies), is_held_out=batch["is_held_out"])
+        try:
+            return self._rows.loaders.get(request, self._device)
+        finally:
+            self._rows.loaders.forget(request)
+
+    def _read_parts(self, file: int, batch: Json, count: int) -> list[tuple[dict[str, Any], int]]:
+        """Returns a batch and its number of rows. If its rows can't be collated, returns each of the first `count`."""
+        if "tensors" in batch:
+            return [(self._read(file, batch), batch["size"])]
+        for later in [batch["rows"], *batch["later"]]:
+            self._rows.loaders.prefetch(Request(tuple((row, 0) for row in later), is_held_out=batch["is_held_out"]))
+        with contextlib.suppress(StepError):  # any error but that of collating comes again below
+            return [(self._read(file, batch), len(batch["rows"]))]
+        return [(self._read(file, batch | {"rows": [index]}), 1) for index in batch["rows"][:count]]
+
+    def _is_larger_than_training(self, batch: Json, data: Mapping[str, Tensor]) -> bool:
+        """A training on small crops may be judged on whole images, of which a shard's rows wouldn't fit into memory."""
+        if not batch.get("is_held_out"):
+            return False
+        training = _split(self._read(-1, {"rows": [0], "is_held_out": False}), 1)[0]
+        return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
+
+    def _call(self, method: str, *arguments: Any) -> Mapping[str, Any]:
+        """Returns a method's results by name. Empty if the step has no such method."""
+        function = getattr(self._step.module, method, None)
+        if not callable(function):
+            return {}
+        with torch.no_grad(), self._step.autocast():
+            result = function(*arguments)
+        self._switches.check(method)
+        named = result if isinstance(result, Mapping) else {method: result}
+        if not named or not all(isinstance(name, str) for name in named):
+            raise StepError(f"{self._step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
+        return named
+
+    def _call_sample(self, batch: Batch) -> dict[str, Tensor]:
+        results = self._call("sample", batch)
+        return {name: self._to_tensor("sample", name, value) for name, value in results.items()}
+
+    def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> dict[str, float]:
+        copies = {name: tensor[None].clone() for name, tensor in sample.items()}
+        results = self._call("measure", create_batch(row, self._number), copies)
+        return {name: self._to_number(name, value) for name, value in results.items()}
+
+    def _to_number(self, name: str, value: Any) -> float:
+        if isinstance(value, (int, float)):
+            return float(value)
+        return self._to_tensor("measure", name, value).double().mean().item()
+
+    def _to_tensor(self, method: str, name: str, value: Any) -> Tensor:
+        try:
+            return _convert(torch.as_tensor(value))
+        except (TypeError, ValueError, RuntimeError):
+            raise StepError(
+                f"{self._step.name}.{method} returns {value!r:.60} for {name!r}; return a tensor, an array or a number"
+            ) from None
+
+    def _split_samples(self, results: Mapping[str, Tensor], count: int) -> list[dict[str, Tensor]]:
+        for name, tensor in results.items():
+            if tensor.shape[:1] != (count,):
+                raise StepError(
+                    f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
+                    f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
+                )
+        return _split(results, count)
+
+
+class _WatchedBatch(Batch):
+    """Notes what `sample` reads. `inputs` are names whose values it uses, and `sized` those whose shapes it uses."""
+
+    def __init__(self, batch: Batch, step: Step):
+        super().__init__(batch)
+        self._fetched: set[str] = set()
+        self._used: set[str] = set()
+        self.sized: set[str] = set()
+
+        # TorchScript uses a tensor without a call in Python.
+        if not any(isinstance(layer, torch.jit.ScriptModule) for layer in step.module.modules()):
+            for name, value in batch.items():
+                if type(value) is Tensor and name != "step":
+                    self[name] = _watch(value, functools.partial(self._note, name))
+
+    @property
+    def inputs(self) -> set[str]:
+        return self._used | (self._fetched - self.sized)
+
+    def __getitem__(self, name: str) -> Any:
+        self._fetched.add(name)
+        return super().__getitem__(name)
+
+    def __iter__(self) -> Iterator[str]:
+        # With this method, dict(batch) and **batch call __getitem__ instead of copying the table.
+        return super().__iter__()
+
+    def get(self, name: str, default: Any = None) -> Any:
+        self._fetched.add(name)
+        return super().get(name, default)
+
+    def pop(self, name: str, *default: Any) -> Any:
+        self._fetched.add(name)
+        return super().pop(name, *default)
+
+    def values(self) -> Any:
+        self._fetched.update(self)
+        return super().values()
+
+    def items(self) -> Any:
+        self._fetched.update(self)
+        return super().items()
+
+    def _note(self, name: str, uses_values: bool) -> None:
+        (self._used if uses_values else self.sized).add(name)
+
+
+class _WatchedTensor(Tensor):
+    """Calls `notify` for each use. Its results are plain tensors."""
+
+    _PROPERTIES = (Tensor.shape, Tensor.dtype, Tensor.device, Tensor.ndim, Tensor.is_cuda)
+    _METHODS = ("__len__", "size", "dim", "numel", "is_floating_point")
+
+    notify: Callable[[bool], None]
+
+    @classmethod
+    def __torch_function__(cls, function, types, args=(), kwargs=None):
+        name = getattr(function, "__name__", "")
+        is_property = any(getattr(function, "__self__", None) is one for one in cls._PROPERTIES)
+        copies_form = name.endswith("_like") or name.startswith("new_")
+        takes_form = is_property or copies_form or name in cls._METHODS
+        for position, value in enumerate([*args, *(kwargs or {}).values()]):
+            for part in value if isinstance(value, (list, tuple)) else [value]:
+                if isinstance(part, cls) and "notify" in vars(part):  # a copy has none
+                    part.notify(not takes_form or position > 0)
+        with torch._C.DisableTorchFunctionSubclass():
+            return function(*args, **kwargs or {})
+
+
+def _watch(tensor: Tensor, notify: Callable[[bool], None]) -> Tensor:
+    watched = tensor.as_subclass(_WatchedTensor)
+    watched.notify = notify
+    return watched
+
+
+@contextlib.contextmanager
+def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -> Iterator[None]:
+    """Restores the step's modes, Python objects, buffers and `written` tensors afterwards.
+
+    The other tensors can be huge, so it only compares them with their checksums in `frozen`.
+    """
+    live = step.tensors
+    changing = {*written, *(name for name, buffer in step.buffers.items() if buffer.rule != CONSTANT)}
+    memories = {name: tensor.data for name, tensor in live.items() if name in changing}
+    copies = {name: memory.to("cpu", copy=True) for name, memory in memories.items()}
+    modes = [(layer, layer.training) for layer in step.module.modules()]
+    snapshot = objects.Snapshot({"step": step.module}, ignored=live.values())
+    try:
+        yield
+    finally:
+        snapshot.restore()
+        for layer, mode in modes:
+            layer.training = mode
+        for name, memory in memories.items():
+            live[name].data = memory  # Module.to() replaces it
+            _overwrite(memory, copies[name])
+        step.prepare(None)
+
+    if changed := _list_changed(live, {name: checksum for name, checksum in frozen.items() if name not in memories}):
+        raise StepError(
+            f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
+            "depend on its checkpoints; don't merge adapters into them or convert them there"
+        )
+
+
+def _list_changed(live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:
+    now = tensors.checksum_each({name: tensor for name, tensor in live.items() if name in checksums})
+    return [name for name, checksum in checksums.items() if now.get(name) != checksum]
+
+
+def _overwrite(tensor: Tensor, values: Tensor) -> None:
+    """Copies values, except into a tensor that nothing can write to, and that therefore has them already."""
+    if not objects.is_expanded(tensor) and not tensor.is_inference():
+        tensor.copy_(values)
+
+
+def _convert(tensor: Tensor) -> Tensor:
+    """Returns a plain tensor in one of the server's two types."""
+    plain = tensor.as_subclass(Tensor).detach()
+    real = torch.view_as_real(plain.resolve_conj()) if plain.is_complex() else plain
+    return real.float() if real.is_floating_point() else real.long()
+
+
+def _split(batch: Mapping[str, Any], count: int) -> list[dict[str, Tensor]]:
+    """Returns the rows of each tensor that has `count` of them."""
+    whole = {
+        str(name): _convert(value)
+        for name, value in batch.items()
+        if isinstance(value, Tensor) and value.layout == torch.strided and value.shape[:1] == (count,)
+    }
+    return [{name: tensor[row] for name, tensor in whole.items()} for row in range(count)]
+
+
+def _take_row(value: Any, row: int, count: int) -> Any:
+    """Returns a copy of one row of a batch with `count` rows, as a batch of its own."""
+    if isinstance(value, Tensor):
+        return (value[row : row + 1] if value.shape[:1] == (count,) else value).clone()
+    if isinstance(value, Mapping):
+        return {name: _take_row(part, row, count) for name, part in value.items()}
+    if not isinstance(value, (list, tuple)):
+        return value
+
+    # PyTorch collates rows that are lists into a list of batches, but leaves texts in a list of rows.
+    has_batches = all(isinstance(part, Tensor) and part.shape[:1] == (count,) for part in value)
+    if len(value) == count and not has_batches:
+        return value[row : row + 1]
+    return [_take_row(part, row, count) for part in value]
+
+
+def _write(file: int, rows: list[_Row], kept: int, names: list[str] | None, described: int, images: list[Json]) -> list:
+    """Writes tensors to a file. Returns the "tensors", "descriptions" and "measures" of each row.
+
+    Args:
+        kept: The number of rows whose tensors the server wants.
+        names: The names of these tensors. None for all.
+        described: The number of rows whose `images` get a description: their features, layout and thumbnail.
+        images: The "name" of each, its "shape", and the file of ResNet18's "weights", or None for the fixed filters.
+    """
+    end = 0
+
+    def add(name: str, tensor: Tensor) -> Json:
+        nonlocal end
+        entry = tensors.describe(name, tensor) | {"offset": end}
+        tensors.write(file, end, tensor)
+        end += tensor.nbytes
+        return entry
+
+    answers = [{"tensors": [], "descriptions": [], "measures": row.measures} for row in rows]
+    for row, answer in zip(rows[:kept], answers):
+        answer["tensors"] = [add(name, tensor) for name, tensor in row.tensors.items() if names is None or name in names]
+    for image in images:
+        for parts, answer in zip(_describe(rows[:described], **image), answers):
+            answer["descriptions"].append([add(image["name"], part) for part in parts])
+    return answers
+
+
+def _describe(rows: list[_Row], name: str, shape: list[int], weights: str | None) -> Iterator[tuple[Tensor, ...]]:
+    """Yields the description of each row's image. It's computed on the CPU, so it takes none of a GPU's memory."""
+    images = [_fit(row.tensors.get(name), name, shape) for row in rows]
+    size = min(max(_MOST_DESCRIBED_VALUES // torch.Size(shape).numel(), 1), _MOST_DESCRIBED_IMAGES)
+    for start in range(0, len(images), size):
+        with torch.no_grad(), torch.device("cpu"):
+            batch = torch.stack(images[start : start + size])
+            parts = (*_create_network(shape[0], weights).describe(batch), features.create_thumbnails(batch))
+        yield from zip(*parts)
+
+
+def _fit(image: Tensor | None, name: str, shape: list[int]) -> Tensor:
+    """Returns an image on the CPU, with the size of all others. Only features of one size can be compared."""
+    if image is None or image.dim() != 3 or len(image) != shape[0]:
+        found = "no such tensor" if image is None else list(image.shape)
+        raise StepError(f"{name} must be an image with {shape[0]} channels in all rows and samples, but one has {found}")
+    host = image.float().cpu()
+    return host if list(host.shape) == shape else F.adaptive_avg_pool2d(host, shape[1:])
+
+
+@functools.cache
+def _create_network(channels: int, weights: str | None) -> features.PhotoFeatures | features.FixedFilters:
+    return features.FixedFilters(channels) if weights is None else features.PhotoFeatures(pathlib.Path(weights))
