@@ -205,9 +205,9 @@ public sealed class ImageShapeTests
     [Trait("speed", "long")]
     public void Own_networks_translate_grey_rectangles_to_colour_and_the_error_names_the_settings()
     {
-        Python.Require("torch");
+        DivCo.Tests.Python.Require("torch");
         using var files = new TemporaryFolder();
-        Python.Run(
+        DivCo.Tests.Python.Run(
             files,
             """
             import torch

@@ -130,6 +130,18 @@ public sealed class PythonPackageTests
     [InlineData("Settings")]
     public Task So_do_other_steps_and_settings(string tests) => An_own_step_trains_as_in_PyTorch(tests);
 
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("Proofs")]
+    [InlineData("Sources")]
+    [InlineData("Faults")]
+    [InlineData("Inexact")]
+    public async Task A_step_that_fails_changes_or_hides_state_loses_no_work(string tests)
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_promise.py", tests);
+    }
+
     [Fact]
     [Trait("speed", "long")]
     public async Task A_step_learns_from_any_data_with_one_hash_here_and_on_a_cluster()

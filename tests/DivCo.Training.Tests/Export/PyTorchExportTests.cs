@@ -23,7 +23,7 @@ public sealed class PyTorchExportTests
     [InlineData(Norm.None)]
     public void PyTorch_makes_the_same_images_from_classes(Norm norm)
     {
-        Python.Require("torch");
+        DivCo.Tests.Python.Require("torch");
         using var folder = new TrainingFolder();
         var config = TestTrials.Config(norm: norm) with { Steps = 3, CheckpointEvery = 3 };
         folder.Run(config, workers: 1);
@@ -40,7 +40,7 @@ public sealed class PyTorchExportTests
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(2, 16);
         Write(export.File("latents.bin"), latents);
-        Python.Run(
+        DivCo.Tests.Python.Run(
             export,
             $$"""
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -57,7 +57,7 @@ public sealed class PyTorchExportTests
     [Fact]
     public void PyTorch_makes_the_same_images_from_images()
     {
-        Python.Require("torch");
+        DivCo.Tests.Python.Require("torch");
         using var replica = new TrainingReplica(PairedTrials.Config(), PairedTrials.Waves, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
@@ -74,7 +74,7 @@ public sealed class PyTorchExportTests
         var latents = generator.RandomLatents(3, 16);
         Write(export.File("latents.bin"), latents);
         Write(export.File("input.bin"), generator.ConditionImage(3)!);
-        Python.Run(
+        DivCo.Tests.Python.Run(
             export,
             """
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -94,7 +94,7 @@ public sealed class PyTorchExportTests
     [MemberData(nameof(Tasks))]
     public void The_code_of_the_model_card_runs_as_it_stands(string task)
     {
-        Python.Require("torch");
+        DivCo.Tests.Python.Require("torch");
         using var tree = new ImageTree();
         var (config, dataset) = task switch
         {
@@ -120,7 +120,7 @@ public sealed class PyTorchExportTests
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, (dataset as LabelledImages)?.ClassNames);
         var card = File.ReadAllText(export.File("README.md"));
-        Python.Run(
+        DivCo.Tests.Python.Run(
             export,
             card.Split("```python")[1].Split("```")[0]
                 + $"\nassert images.shape == (4, {config.Model.Channels}, 32, 32), images.shape\n"

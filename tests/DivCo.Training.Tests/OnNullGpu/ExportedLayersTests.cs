@@ -50,10 +50,10 @@ public sealed class ExportedLayersTests : NullGpuTest
     [Trait("speed", "long")]
     public void Every_kind_of_layer_trains_unless_the_check_refuses_it()
     {
-        Python.Require("torch");
+        DivCo.Tests.Python.Require("torch");
         ExpectsProblems = true;
         using var folder = new TemporaryFolder();
-        Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
+        DivCo.Tests.Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
         var files = new DirectoryInfo(folder)
             .GetFiles("*.pt2")
             .OrderBy(file => file.Name, StringComparer.Ordinal)

@@ -10,7 +10,7 @@ public sealed class TensorPackTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
-    public TensorPackTests() => Python.Require("numpy");
+    public TensorPackTests() => DivCo.Tests.Python.Require("numpy");
 
     private DatasetRequest Request =>
         new("image-folder", Split.Train, 0, 0, null) { Path = _folder.Path, Kind = DatasetKind.Tensors };
@@ -190,7 +190,7 @@ public sealed class TensorPackTests : IDisposable
 
     [Fact]
     public void Run_keeps_a_data_set_by_its_content_even_if_it_draws_random_numbers() =>
-        Python.Run(
+        DivCo.Tests.Python.Run(
             _folder.Path,
             """
             import pathlib, random, warnings
@@ -218,7 +218,7 @@ public sealed class TensorPackTests : IDisposable
 
     private BatchSource Write(string code)
     {
-        Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
+        DivCo.Tests.Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
         return BatchSource.For(DatasetCatalog.Open(Request));
     }
 }

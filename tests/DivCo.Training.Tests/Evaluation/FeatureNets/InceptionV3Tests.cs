@@ -14,9 +14,9 @@ public sealed class InceptionV3Tests
     [Fact]
     public void Its_features_are_those_of_the_published_architecture()
     {
-        Python.Require("torch", "torchvision");
+        DivCo.Tests.Python.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        Python.Run(
+        DivCo.Tests.Python.Run(
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features

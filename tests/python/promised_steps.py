@@ -1,0 +1,69 @@
+"""The step of test_promise.py. Files in the working folder make it fail, and change what it computes."""
+
+import ctypes
+import os
+import pathlib
+import threading
+
+import divco
+import torch
+from torch import nn
+
+
+def is_first(name):
+    """Returns True once for each file of this name that a test creates."""
+    try:
+        os.remove(name)
+    except FileNotFoundError:
+        return False
+    return True
+
+
+class Waves(torch.utils.data.Dataset):
+    def __len__(self):
+        return 12
+
+    def __getitem__(self, row):
+        return {"wave": torch.sin(torch.arange(4.0 + row % 3) * row) + 0.1 * torch.randn(()), "name": f"wave {row}"}
+
+
+def pad(rows):
+    waves = nn.utils.rnn.pad_sequence([row["wave"] for row in rows], batch_first=True)
+    return {"wave": waves[..., None], "names": [row["name"] for row in rows]}
+
+
+class Fit(nn.Module):
+    """Has its own optimizer and scheduler, rows of different lengths with weights, and a frozen network."""
+
+    def __init__(self, width=4, rate=0.01, counts=False):
+        super().__init__()
+        self.G = nn.Sequential(nn.Linear(1, width), nn.Tanh(), nn.Dropout(0.1), nn.Linear(width, 1))
+        self.features = nn.Linear(1, 64).requires_grad_(False)
+        self.rate = rate
+        self.counts = counts
+        self.calls = 0
+
+    def load_data(self):
+        return divco.Data(Waves(), collate_fn=pad, weights=[row > 0 for row in range(12)])
+
+    def create_optimizers(self):
+        optimizer = torch.optim.RMSprop(self.G.parameters(), self.rate, momentum=0.5)
+        return optimizer, torch.optim.lr_scheduler.MultiStepLR(optimizer, [2, 7], 0.5)
+
+    @divco.update("G")
+    def g(self, batch):
+        assert "wave 0" not in batch["names"], "its weight is 0"
+        if batch["step"] == 5:
+            self.misbehave()
+        self.calls += self.counts
+        scale = 2 if pathlib.Path("new-library").exists() else 1
+        return {"Error/L2": scale * (1 + self.calls) * self.features(self.G(batch["wave"]) - batch["wave"]).square()}
+
+    def misbehave(self):
+        print("variables:", *sorted(name for name in os.environ if name.endswith(("TOKEN", "RANK"))))
+        if is_first("raise"):
+            raise OSError("the disk is gone")
+        if is_first("crash"):
+            ctypes.string_at(0)
+        if is_first("hang"):
+            threading.Event().wait()

@@ -1,0 +1,99 @@
+"""Tests with the real program what happens when a step fails, changes or hides state. By hand:
+
+PYTHONPATH=src/python python tests/python/test_promise.py Proofs
+"""
+
+import contextlib
+import hashlib
+import os
+import pathlib
+import tempfile
+import unittest
+from unittest import mock
+
+import divco
+
+STEP = f"{pathlib.Path(__file__).resolve().with_name('promised_steps.py')}:Fit"
+
+
+def run(results="results", **settings):
+    defaults = {"steps": 9, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 3, "keep_last": 3}}
+    return divco.run(step=STEP, results=results, progress=False, **(defaults | settings))
+
+
+def hash_checkpoint(results, step):
+    [folder] = pathlib.Path(results).glob(f"*/trials/0/checkpoints/step-{step:06}-*")
+    return [hashlib.sha256(file.read_bytes()).hexdigest() for file in sorted(folder.glob("*.safetensors"))]
+
+
+def read_output(results):
+    return "".join(file.read_text() for file in pathlib.Path(results).glob("*/trials/0/*.log"))
+
+
+class InFolder(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+
+
+class Proofs(InFolder):
+    def test_a_trial_continues_only_with_the_code_that_it_had(self):
+        run("whole")
+        pathlib.Path("raise").touch()
+        with self.assertRaisesRegex(RuntimeError, "(?s)the disk is gone.*promised_steps.py"):
+            run()
+        kept = hash_checkpoint("results", 3)
+
+        pathlib.Path("new-library").touch()
+        with self.assertRaisesRegex(RuntimeError, "(?s)step 3.*update g.*start_from: .*/0@3"):
+            run()
+        self.assertEqual(kept, hash_checkpoint("results", 3))
+
+        os.remove("new-library")
+        run()
+        self.assertEqual(hash_checkpoint("whole", 9), hash_checkpoint("results", 9))
+
+
+class Sources(InFolder):
+    def test_a_trial_from_a_checkpoint_has_the_weights_of_the_whole_one_and_may_change_its_rate(self):
+        whole = run()
+        same = run(start_from=f"{whole.id}/0@3")
+        slower = run(start_from=f"{whole.id}/0@3", arguments={"rate": 1e-9}, steps=4)
+        weights = [self.read_weights(*one) for one in [(whole, 9), (same, 9), (whole, 3), (slower, 4)]]
+        self.assertTrue(all(weights[0][name].equal(weights[1][name]) for name in weights[0]))
+        self.assertLess(max((weights[2][name] - weights[3][name]).abs().max() for name in weights[2]), 1e-6)
+
+    @staticmethod
+    def read_weights(sweep, step):
+        from safetensors.torch import load_file
+
+        [file] = pathlib.Path("results", sweep.id).glob(f"trials/0/checkpoints/step-{step:06}-*/weights.safetensors")
+        return load_file(file)
+
+
+class Faults(InFolder):
+    def test_a_crash_and_a_hang_cost_new_children_which_get_no_secrets(self):
+        run("whole")
+        pathlib.Path("crash").touch()
+        pathlib.Path("hang").touch()
+        variables = {"DIVCO_SERVER_STALL_MINUTES": "0.2", "MLFLOW_TRACKING_TOKEN": "x", "RANK": "3", "HF_TOKEN": "own"}
+        with mock.patch.dict(os.environ, variables):
+            run()
+        self.assertEqual([], [name for name in ("crash", "hang") if os.path.exists(name)])
+        self.assertEqual(hash_checkpoint("whole", 9), hash_checkpoint("results", 9))
+        output = read_output("results")
+        self.assertRegex(output, "(?s)Segmentation fault.*promised_steps.py")
+        self.assertIn("HF_TOKEN", output)
+        self.assertNotRegex(output, r"MLFLOW_TRACKING_TOKEN|\bRANK")
+
+
+class Inexact(InFolder):
+    def test_hidden_state_is_named_and_trains_with_one_setting(self):
+        with self.assertRaisesRegex((RuntimeError, divco.InputError), "(?s)step.calls.*exact: false"):
+            run(arguments={"counts": True})
+        sweep = run(arguments={"counts": True}, exact=False, resources={"workers": 2})
+        self.assertEqual(9, sweep.best.step)
+        self.assertTrue(sweep.best.inexact)
+
+
+if __name__ == "__main__":
+    unittest.main()
