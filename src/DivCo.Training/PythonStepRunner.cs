@@ -114,7 +114,7 @@ internal sealed class PythonStepRunner : IStepRunner
         {
             Step = step,
             Update = update.Name,
-            Nodes = _nodes.Select(StepSums.ToPairs),
+            Nodes = _shares ? _nodes.Select(StepSums.ToPairs) : [StepSums.Join(_nodes)],
             Batches = batches,
             Later = later,
             Shares = _shares,

@@ -35,6 +35,10 @@ internal sealed class StepSums : IDisposable
         return half == 0 ? node.Start : new[] { ToPairs(new(node.Start, half)), ToPairs(new(node.Start + half, half)) };
     }
 
+    /// <summary>Returns the order in which a child adds all shards of a trial. Unless their number is a power of two, they fill several nodes.</summary>
+    public static object Join(ReadOnlySpan<TreeNode> nodes) =>
+        nodes is [var only] ? ToPairs(only) : new[] { ToPairs(nodes[0]), Join(nodes[1..]) };
+
     /// <summary>Returns the first elements of a slot.</summary>
     public Memory<float> Get(int slot, long length)
     {
