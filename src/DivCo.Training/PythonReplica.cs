@@ -10,7 +10,7 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
-/// <remarks>Every member may throw a <see cref="StepException"/>. The replica must then be discarded.</remarks>
+/// <remarks>Every member may throw a <see cref="StepException"/>. The replica must then be discarded, unless <see cref="TryPark"/> succeeds.</remarks>
 public sealed class PythonReplica : Replica
 {
     private readonly StepHost _host;
@@ -56,6 +56,29 @@ public sealed class PythonReplica : Replica
     private protected override int UpdatesPerStep => StepFields.MaxUpdates;
 
     private protected override long TensorBytes => _state.Files.Bytes;
+
+    /// <summary>
+    /// Keeps the state after a <see cref="StepFault.Shortage"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
+    /// without a proof.
+    /// </summary>
+    /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>
+    public bool TryPark()
+    {
+        ReplaceResults(null);
+        return _state.TryPark();
+    }
+
+    /// <summary>Gives a parked state to a new child. Does nothing if the replica has a child.</summary>
+    public void Restart(CancellationToken cancel)
+    {
+        if (_state.IsParked)
+        {
+            var next = new PythonState(Config, Dataset, _host, cancel);
+            using var parked = _state;
+            _state = next;
+            next.Load(parked.Files.Share(), parked.Updates, parked.Losses);
+        }
+    }
 
     public override string Sha256() => _state.Files.Sha256(Updates);
 
@@ -120,7 +143,9 @@ public sealed class PythonReplica : Replica
 
         if (change is not null)
         {
-            var causes = outline.CompareVersions(_state.Definition).DefaultIfEmpty("a file that the step reads may have changed");
+            var causes = outline
+                .CompareVersions(_state.Definition)
+                .DefaultIfEmpty("a file that the step reads may have changed");
             throw new TrainingConfigException(
                 $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)}). Its checkpoints are kept. "
                     + $"Undo the change and resume it, or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}"

@@ -59,7 +59,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
     internal bool PromisesEqualBits => config.Step?.IsExact != false;
 
-    internal bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
+    public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;

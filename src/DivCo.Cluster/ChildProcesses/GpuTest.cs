@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using DivCo.Cluster.Hardware;
+using DivCo.Training.Python;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.ChildProcesses;
@@ -28,11 +29,26 @@ internal static class GpuTest
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
-            return $"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi";
+            return DescribeHang(gpu, limit);
         }
         catch (Win32Exception e)
         {
             return $"the test of {gpu} didn't start: {e.Message}";
+        }
+    }
+
+    /// <summary>Like <see cref="RunAsync"/>, but with the PyTorch of users' steps instead of libtorch.</summary>
+    public static string? RunInPython(Gpu gpu, TimeSpan limit, CancellationToken cancel)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(limit);
+        try
+        {
+            return StepGpuTest.Run(gpu.Id, deadline.Token) is { } failure ? $"{gpu} failed its test: {failure}" : null;
+        }
+        catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
+        {
+            return DescribeHang(gpu, limit);
         }
     }
 
@@ -50,6 +66,9 @@ internal static class GpuTest
         TorchRuntime.Initialise();
         _ = (gpu with { Number = number }).Open();
     }
+
+    private static string DescribeHang(Gpu gpu, TimeSpan limit) =>
+        $"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi";
 
     private static string DescribeFailure(Gpu gpu, ChildResult result)
     {

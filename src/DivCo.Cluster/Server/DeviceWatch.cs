@@ -41,6 +41,11 @@ internal sealed class DeviceWatch(
                 session.Watch(options.Patience, isExcused ? TimeSpan.Zero : elapsed);
             }
 
+            foreach (var device in devices.Members.Where(member => member.Gpu is null))
+            {
+                device.RestartIfRetired(TestInChild);
+            }
+
             if (probe.IsCompleted && devices.Sessions.Any(session => session.IsStalled))
             {
                 probe = FolderProbe.WaitForAnswerAsync(options.Results);
@@ -67,5 +72,7 @@ internal sealed class DeviceWatch(
     }
 
     private string? TestInChild(Gpu gpu) =>
-        GpuTest.RunAsync(gpu, options.Patience, lifetime.ApplicationStopping).GetAwaiter().GetResult();
+        options.WithoutLibtorch is null
+            ? GpuTest.RunAsync(gpu, options.Patience, lifetime.ApplicationStopping).GetAwaiter().GetResult()
+            : GpuTest.RunInPython(gpu, options.Patience, lifetime.ApplicationStopping);
 }

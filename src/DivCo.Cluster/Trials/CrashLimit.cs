@@ -78,9 +78,9 @@ internal static class CrashLimit
 
         var reason =
             counted.Phase == TrialPhase.Failed
-                ? $"its step failed {MaxCrashes} times without progress in between, on GPUs that then passed their test: {fault.Cause}; "
+                ? $"its step failed {MaxCrashes} times without progress in between, on devices that work: {fault.Cause}; "
                     + $"check its code; its checkpoints are kept, and 'divco resume {counted.Lease?.TrialId ?? "TRIAL"}' tries again"
-                : $"its step failed on a GPU that works (failure {counted.Crashes.Count} since its last progress): {fault.Cause}";
+                : $"its step failed on a device that works (failure {counted.Crashes.Count} since its last progress): {fault.Cause}";
         return counted with { Reason = reason };
     }
 

@@ -21,8 +21,13 @@ internal static class ShortageLimit
         }
 
         var counted = state with { Shortages = new MemoryShortages(state.Shortages.Count + 1, epoch, cause) };
-        return state.Shortages.Count > 0
-            ? counted
+        if (state.Shortages.Count > 0)
+        {
+            return counted;
+        }
+
+        return state.Order.Trial.HasStep
+            ? counted.AddRemark($"continues in a new Python after a lack of memory ({cause})")
             : counted.AddRemark(
                 $"continues with the activations of one shard at a time and without CUDA graphs ({cause}); "
                     + "to start that way, set resources: {activation_memory: one_shard, cuda_graphs: false}"
@@ -37,10 +42,11 @@ internal static class ShortageLimit
             return null;
         }
 
+        var size = state.Order!.Trial.HasStep ? "the size of the step's networks" : "trial.model.width";
         var reason =
             $"ran out of memory {MaxShortages} times, even with one shard at a time ({state.Shortages.Cause}); "
             + "to keep less in the device's memory at a time, raise trial.shards; "
-            + "to use less memory overall, lower trial.batch_size or trial.model.width; "
+            + $"to use less memory overall, lower trial.batch_size or {size}; "
             + $"if other programs took the memory, 'divco resume {lease.TrialId}' continues from the last checkpoint";
         return new(state with { Phase = TrialPhase.Failed, Lease = lease, Reason = reason }, "");
     }

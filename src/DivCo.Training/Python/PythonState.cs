@@ -69,6 +69,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>True until the state is trained or replaced.</summary>
     public bool IsInitial { get; private set; } = true;
 
+    /// <summary>True if the child has ended, and only <see cref="Files"/> have the state.</summary>
+    public bool IsParked { get; private set; }
+
     /// <summary>Position in the trial. Each step counts as <see cref="StepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
     public long Updates { get; private set; }
 
@@ -103,7 +106,16 @@ internal sealed class PythonState : IDisposable
     public byte[] ComputeFingerprint()
     {
         var bits = Config.Step!.IsExact ? new { Definition.Rows, Probe.Proof } : null;
-        return SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(new { Definition.Updates, Definition.Rows?.Count, bits }));
+        return SHA256.HashData(
+            JsonSerializer.SerializeToUtf8Bytes(
+                new
+                {
+                    Definition.Updates,
+                    Definition.Rows?.Count,
+                    bits,
+                }
+            )
+        );
     }
 
     /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
@@ -141,9 +153,34 @@ internal sealed class PythonState : IDisposable
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
     public (StateFiles Files, StepOutline Outline) Copy()
     {
-        var proof = Config.Step!.IsExact ? Prove() : null;
+        var proof = Config.Step!.IsExact && !IsParked ? Prove() : _proof;
         var files = _listed is null ? Save() : Files;
-        return (files.Share(), new(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof));
+        return (
+            files.Share(),
+            new(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof)
+        );
+    }
+
+    /// <summary>Copies the state to the host and ends the child, after it has run out of memory. Returns false if the state is lost.</summary>
+    public bool TryPark()
+    {
+        if (!Python.Child.TryForgetShortage())
+        {
+            return false;
+        }
+
+        try
+        {
+            _ = _listed is null ? Save() : Files;
+        }
+        catch (StepException)
+        {
+            return false;
+        }
+
+        Python.Child.Dispose();
+        IsParked = true;
+        return true;
     }
 
     /// <summary>Replaces the state with verified files, and takes them over.</summary>
@@ -240,7 +277,12 @@ internal sealed class PythonState : IDisposable
         var offsets = new[] { _files.Weights, _files.Optimizer }.Select(file =>
             file.Entries.ToDictionary(entry => entry.Name, entry => entry.Offset)
         );
-        Python.Child.Call("write_state", new { Offsets = offsets }, _files.Weights.File.Handle, _files.Optimizer.File.Handle);
+        Python.Child.Call(
+            "write_state",
+            new { Offsets = offsets },
+            _files.Weights.File.Handle,
+            _files.Optimizer.File.Handle
+        );
         _listed = listed;
         return _files;
 

@@ -13,6 +13,9 @@ public sealed record StepHost(string HardwareClass)
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
+    /// <summary>Called before a child starts. Its result, if any, is disposed after that child has ended.</summary>
+    public Func<IDisposable?> Occupy { get; init; } = () => null;
+
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="StepFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
 }

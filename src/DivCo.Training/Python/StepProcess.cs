@@ -36,12 +36,25 @@ internal sealed class StepProcess : IDisposable
     private readonly Stream _lifeline;
     private readonly ChildOutput _output;
     private readonly CancellationTokenRegistration _onKill;
+    private readonly IDisposable? _occupation;
     private volatile ChildSocket? _socket;
     private StepException? _failure;
+    private string? _lastKind;
+    private bool _isDisposed;
 
     private StepProcess(StepHost host)
     {
-        _process = StartPython(host.Gpu);
+        _occupation = host.Occupy();
+        try
+        {
+            _process = StartPython(host.Gpu);
+        }
+        catch
+        {
+            _occupation?.Dispose();
+            throw;
+        }
+
         _process.StandardOutput.Dispose(); // the child redirects it to its standard error
         _lifeline = _process.StandardInput.BaseStream;
         _output = new ChildOutput(_process.StandardError, host.Printed);
@@ -80,6 +93,17 @@ internal sealed class StepProcess : IDisposable
     public void Call(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files) =>
         Exchange<object>(kind, fields, files);
 
+    /// <summary>
+    /// Allows further messages if the last one ran out of memory and has left the state intact. Only use them to save that state, because a GPU
+    /// may compute other bits from now on.
+    /// </summary>
+    public bool TryForgetShortage()
+    {
+        var isIntact = _failure is { Fault: StepFault.Shortage } && _lastKind is "compute" or "audit" or "prove";
+        _failure = isIntact ? null : _failure;
+        return isIntact;
+    }
+
     /// <summary>Ends the child because an answer is impossible, and returns the exception to throw.</summary>
     public StepException Reject(string reason, Exception? inner = null)
     {
@@ -106,9 +130,16 @@ internal sealed class StepProcess : IDisposable
     /// <summary>Kills the child, and waits until it has freed its device. A process that hangs in a driver may never do so.</summary>
     public void Dispose()
     {
+        if (_isDisposed)
+        {
+            return;
+        }
+
+        _isDisposed = true;
         _onKill.Dispose();
         Kill();
         _process.WaitForExit(_exitDeadline);
+        _occupation?.Dispose();
         _output.Finish();
         _socket?.Dispose();
         _process.Dispose();
@@ -184,6 +215,7 @@ internal sealed class StepProcess : IDisposable
             throw _failure;
         }
 
+        _lastKind = kind;
         Answer<T> answer;
         try
         {

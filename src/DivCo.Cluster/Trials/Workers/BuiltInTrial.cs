@@ -31,7 +31,7 @@ internal sealed class BuiltInTrial(
     /// <summary>An error of the GPU after which it still computes. Null if there was none.</summary>
     private string? _gpuError;
 
-    public override bool NeedsNewProcess => _gpuError is not null || device.HasRunShort;
+    public override bool MustRetire => _gpuError is not null || device.HasRunShort;
 
     public override void Preload(CancellationToken cancel)
     {
@@ -39,7 +39,7 @@ internal sealed class BuiltInTrial(
         base.Preload(cancel);
     }
 
-    public override void RequestNewProcess()
+    public override void RequestRestart()
     {
         if (_gpuError is { } error)
         {
@@ -64,8 +64,11 @@ internal sealed class BuiltInTrial(
         restart.Request(cause);
     }
 
-    protected override TrainingReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel) =>
-        new(config, dataset!, device);
+    protected override TrainingReplica CreateReplica(
+        TrainingConfig config,
+        Dataset? dataset,
+        CancellationToken cancel
+    ) => new(config, dataset!, device);
 
     protected override void CheckMemory(TrainingConfig config, int workers) =>
         TrialMemory
@@ -93,7 +96,7 @@ internal sealed class BuiltInTrial(
         }
 
         // A GPU's shortage is reported with its request for a new process. A CPU's kernels don't depend on free memory, so it just retries.
-        if (device.NoteShortage(failure) is { } shortage && !NeedsNewProcess)
+        if (device.NoteShortage(failure) is { } shortage && !MustRetire)
         {
             Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
         }

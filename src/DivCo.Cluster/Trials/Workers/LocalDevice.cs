@@ -123,35 +123,22 @@ internal sealed class LocalDevice(
     /// </summary>
     public void RequestRestart(string cause)
     {
-        log.LogWarning("{Device}, {Gpu}, gets no trials until it has passed a test: {Reason}", Device.Id, Gpu, cause);
+        log.LogWarning("{Device} restarts without its server: {Reason}", Device.Id, cause);
         _restartCause = cause;
     }
 
-    /// <summary>Notes a fault, also for the server's next process.</summary>
-    public void AddFault(DeviceFault fault)
+    /// <summary>Carries out <see cref="RequestRestart"/> if the time has come. For a CPU thread, this doesn't block.</summary>
+    /// <inheritdoc cref="Review" path="/param"/>
+    public void RestartIfRetired(Func<Gpu, string?> testInChild)
     {
-        if (Gpu is not null)
-        {
-            _history = _history.AddFault(fault.Kind, fault.Cause, time.GetUtcNow());
-            TrySave(_history);
-        }
-    }
-
-    private static bool UsesLibtorch(ServerOptions options) => options is { Simulation: null, WithoutLibtorch: null };
-
-    private static string ModelOf(DeviceSlot slot) =>
-        slot.Gpu is { } gpu ? $"{gpu.Model} (cuda:{gpu.Number})" : Processor.Model;
-
-    private void RestartIfRetired(Func<Gpu, string?> testInChild)
-    {
-        if (Session is not { HasRetired: true } retired)
+        if (_restartCause is null || Session is not { HasRetired: true } retired)
         {
             return;
         }
 
         // Trials conclude from the first state of the new incarnation who is to blame, so the test comes first.
-        var isFull = IsFull();
-        var failure = isFull ? null : testInChild(Gpu!);
+        var isFull = Gpu is not null && IsFull();
+        var failure = Gpu is null || isFull ? null : testInChild(Gpu);
         Session = null;
         retired.Dispose();
         if (failure is not null)
@@ -174,6 +161,21 @@ internal sealed class LocalDevice(
         _restartCause = null;
         Publish();
     }
+
+    /// <summary>Notes a fault, also for the server's next process.</summary>
+    public void AddFault(DeviceFault fault)
+    {
+        if (Gpu is not null)
+        {
+            _history = _history.AddFault(fault.Kind, fault.Cause, time.GetUtcNow());
+            TrySave(_history);
+        }
+    }
+
+    private static bool UsesLibtorch(ServerOptions options) => options is { Simulation: null, WithoutLibtorch: null };
+
+    private static string ModelOf(DeviceSlot slot) =>
+        slot.Gpu is { } gpu ? $"{gpu.Model} (cuda:{gpu.Number})" : Processor.Model;
 
     private bool IsFull() => GpuHistory.ExplainFull(ReadTakenBytes(), Device.MemoryBytes) is not null;
 

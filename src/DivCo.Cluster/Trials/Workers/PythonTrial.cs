@@ -6,10 +6,11 @@ using DivCo.Training;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Python;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>A trial with the user's own step. It computes in a child Python, so a crash or a hang only costs a new child.</summary>
+/// <summary>A trial with the user's own step. It computes in a child Python, so no fault costs a new server.</summary>
 internal sealed class PythonTrial(
     WorkerTicket ticket,
     LocalDevice owner,
@@ -24,10 +25,35 @@ internal sealed class PythonTrial(
     private const int MostLoaders = 8;
 
     /// <summary>Kills the present child. It has no timer, so it needn't be disposed.</summary>
-    private volatile CancellationTokenSource _kill = new();
+    private readonly CancellationTokenSource _kill = new();
 
     /// <summary>Describes the hang for which the present child was killed. Null if it wasn't.</summary>
     private volatile string? _hang;
+
+    /// <summary>The fault for which the device must restart. Null if there was none.</summary>
+    private DeviceFault? _fault;
+
+    /// <summary>
+    /// Cancelled when the trial loses the device. Only this ends the start of a child, because a start that each new quorum cancels could hang for
+    /// ever without anybody's blame.
+    /// </summary>
+    private CancellationToken _dismissed;
+
+    public override bool MustRetire => _fault is not null;
+
+    private string Place => Owner.Gpu is { } gpu ? $"cuda:{gpu.Number} of {Options.Name}" : Owner.Device.Id;
+
+    public override void Preload(CancellationToken cancel)
+    {
+        _dismissed = cancel;
+        base.Preload(cancel);
+    }
+
+    public override void RequestRestart()
+    {
+        ReportFault(_fault!);
+        Owner.RequestRestart(_fault!.Cause);
+    }
 
     public override bool TryEndHang(TimeSpan limit)
     {
@@ -36,7 +62,7 @@ internal sealed class PythonTrial(
             return false;
         }
 
-        _hang = $"the step's Python on {Owner.Device.Id} hung: it made no progress for {limit.TotalSeconds:0} s";
+        _hang = $"the step's Python on {Place} hung: it made no progress for {limit.TotalSeconds:0} s";
         _ = _kill.CancelAsync();
         return true;
     }
@@ -48,24 +74,67 @@ internal sealed class PythonTrial(
             throw new TrainingConfigException($"trial.step: {refusal}");
         }
 
-        _kill = new();
-        _hang = null;
+        // The child of Preload has hung.
+        if (_hang is { } hang)
+        {
+            throw new StepException(StepFault.Crash, hang);
+        }
+
         var host = new StepHost(Owner.StepHardwareClass)
         {
             Gpu = Owner.Gpu?.Id,
             Loaders = Resources.HasLoaders ? Resources.Loaders : CountLoaders(),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
+            Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
         };
-        return new PythonReplica(config, dataset, host, cancel);
+        return new PythonReplica(config, dataset, host, _dismissed);
+    }
+
+    protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
+    {
+        Replica?.Restart(_dismissed);
+        return base.TakeState(source, epoch, abort);
+    }
+
+    protected override (int Step, bool Stopped) Train(
+        Communicator communicator,
+        ReportSender reports,
+        Func<bool> stopRequested,
+        CancellationToken abort
+    )
+    {
+        Replica!.Restart(_dismissed);
+        try
+        {
+            return base.Train(communicator, reports, stopRequested, abort);
+        }
+        catch (StepException e) when (e.Fault == StepFault.Shortage)
+        {
+            if (!Replica.TryPark())
+            {
+                throw;
+            }
+
+            throw new MemoryShortageException(ReportShortage(e.Message));
+        }
+    }
+
+    protected override void SaveNewestStep(uint epoch)
+    {
+        if (!Replica!.IsBetweenSteps)
+        {
+            Replica.Restart(CancellationToken.None);
+        }
+
+        SaveAlone(epoch);
     }
 
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
     {
         if (_hang is { } hang)
         {
-            ReportFault(new(Owner.Device, Assignment!.Epoch, DeviceFaultKind.Hang, hang));
-            return (QuorumExit.Failed, hang);
+            return Retire(DeviceFaultKind.Hang, hang);
         }
 
         switch (failure)
@@ -73,14 +142,43 @@ internal sealed class PythonTrial(
             case StepException { Fault: StepFault.Refused }:
                 return (QuorumExit.Refused, failure.Message);
             case StepException { Fault: StepFault.Shortage }:
-                Deliver(Grain.ReportShortage(Assignment!.Epoch, failure.Message));
-                break;
+                Dispose();
+                return (QuorumExit.Interrupted, ReportShortage(failure.Message));
+            case StepException { Fault: StepFault.Device } when Owner.Gpu is not null:
+                return Retire(DeviceFaultKind.Error, $"{Place} failed ({failure.Message})");
             case not StepException:
                 Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
                 break;
         }
 
         return (QuorumExit.Failed, failure.Message);
+    }
+
+    /// <summary>Makes the device restart. The attempt doesn't count as a failure, because <see cref="FaultBlame"/> bounds these faults.</summary>
+    private (QuorumExit Exit, string Reason) Retire(DeviceFaultKind kind, string cause)
+    {
+        _fault = new(Owner.Device, Assignment!.Epoch, kind, cause) { IsInChild = true };
+        return (QuorumExit.Interrupted, cause);
+    }
+
+    /// <summary>Counts a shortage for the trial, or leaves a GPU that other programs use. The child must have ended. Returns the cause.</summary>
+    private string ReportShortage(string shortage)
+    {
+        var taken = Owner.ReadTakenBytes();
+        if (taken == 0)
+        {
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
+            return shortage;
+        }
+
+        // A step always computes one shard at a time, so it can't save any memory.
+        var cause = $"{Place} ran out of memory while other programs held {taken >> 20} MiB of it";
+        _fault = new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
+        {
+            IsInChild = true,
+            WasFrugal = true,
+        };
+        return cause;
     }
 
     /// <summary>Returns the default of <c>resources.loaders</c>. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>

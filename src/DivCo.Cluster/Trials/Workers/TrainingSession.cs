@@ -149,7 +149,7 @@ internal sealed class TrainingSession : IDisposable
         {
             lock (_gate)
             {
-                return _isDraining && _trial is null && _actions.Count == 0 && _busyFor is null;
+                return _isDraining && _free.Task.IsCompleted && _actions.Count == 0 && _busyFor is null;
             }
         }
     }
@@ -354,7 +354,7 @@ internal sealed class TrainingSession : IDisposable
             _mustSave = true;
         }
 
-        trial.RequestNewProcess();
+        trial.RequestRestart();
     }
 
     private void SaveAndFreeDevice()
@@ -454,8 +454,8 @@ internal sealed class TrainingSession : IDisposable
             left.Exit,
             left.Reason
         );
-        var needsNewProcess = trial.NeedsNewProcess;
-        if (needsNewProcess)
+        var mustRetire = trial.MustRetire;
+        if (mustRetire)
         {
             Retire(trial);
         }
@@ -464,7 +464,7 @@ internal sealed class TrainingSession : IDisposable
         {
             _participant = _participant.AfterExit(left.Exit, left.Held, left.Reason, left.LostPeer);
             Execute(_participant.HasThread ? QuorumAction.Train : QuorumAction.None);
-            if (_isBeingFreed || needsNewProcess)
+            if (_isBeingFreed || mustRetire)
             {
                 FreeDevice();
             }

@@ -25,8 +25,8 @@ internal abstract class WorkerTrial(
     /// <summary>The resources in the trial's latest ticket. They apply from the next action on.</summary>
     public Resources Resources { get; set; } = ticket.Resources;
 
-    /// <summary>True if the device must not compute any more in this process. It can still save its state.</summary>
-    public virtual bool NeedsNewProcess => false;
+    /// <summary>True if the device must not compute any more until it has restarted. It can still save its state.</summary>
+    public virtual bool MustRetire => false;
 
     /// <summary>Why training is paused, for example because the disk is full. Null if it isn't paused.</summary>
     public Obstacle? Obstacle => Output.Obstacle is { } text ? new Obstacle(text) : null;
@@ -87,8 +87,8 @@ internal abstract class WorkerTrial(
     /// </summary>
     public virtual void Save() { }
 
-    /// <summary>Notifies the trial that the device <see cref="NeedsNewProcess"/>, and makes the server restart.</summary>
-    public virtual void RequestNewProcess() { }
+    /// <summary>Notifies the trial that the device <see cref="MustRetire"/>, and makes the device or its server restart.</summary>
+    public virtual void RequestRestart() { }
 
     /// <summary>Ends a hang by killing a child process, so that the device's thread fails and goes on. Returns false if that can't help.</summary>
     public virtual bool TryEndHang(TimeSpan limit) => false;
