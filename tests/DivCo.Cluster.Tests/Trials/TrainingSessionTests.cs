@@ -125,9 +125,9 @@ public sealed class TrainingSessionTests
 
         public Action Asks { get; set; } = () => { };
 
-        public override bool NeedsNewProcess => HasRunShort;
+        public override bool MustRetire => HasRunShort;
 
-        public override void RequestNewProcess() => Asks();
+        public override void RequestRestart() => Asks();
 
         public override void EndHang(uint epoch, TimeSpan limit) => Hung.SetResult();
 

@@ -15,6 +15,9 @@ public sealed partial class SlurmTests : IAsyncLifetime
 
     private readonly SlurmCluster _slurm = new();
 
+    /// <summary>The Python that runs the step of train.py. Null to train a built-in task.</summary>
+    private string? _python;
+
     public async ValueTask InitializeAsync() => await _slurm.WaitUntilReady();
 
     public ValueTask DisposeAsync() => _slurm.DisposeAsync();
@@ -158,6 +161,45 @@ public sealed partial class SlurmTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_step_in_Python_trains_on_two_nodes_survives_a_killed_child_and_saves_at_a_signal()
+    {
+        Python.Require("torch");
+        Write(
+            "train.py",
+            """
+            import divco, torch
+            from torch import nn
+
+            class Step(nn.Module):
+                def __init__(self):
+                    super().__init__()
+                    self.net = nn.Sequential(nn.Conv2d(1, 4, 3, padding=1), nn.Dropout(0.2), nn.Conv2d(4, 1, 1))
+
+                @divco.update("net")
+                def denoise(self, batch):
+                    return (self.net(batch["image"] + torch.randn_like(batch["image"])) - batch["image"]).square()
+            """
+        );
+
+        _python = $"/mnt/python/bin/{Path.GetFileName(Python.Program)}";
+        WriteSweep(Never);
+
+        using var job = _slurm.StartAsUser(
+            $"DIVCO_PYTHON={_python} srun --nodes=2 divco run sweep.yaml --devices cpu:1"
+        );
+        await WaitForStepAfter(0, () => job.Output.Text);
+        await _slurm.AsUser($"kill -KILL $(ps -o pid= --ppid {ReadServer(1)})");
+        var killedAt = ReadSteps(job.Output.Text).Max();
+        await WaitForStepAfter(killedAt + 200, () => job.Output.Text);
+
+        await _slurm.AsUser("scancel --signal=USR1 1");
+        Assert.True(await job.WaitForExit(Deadline.Training) == 75, $"{job}");
+        Assert.Mentions(job.Output.Text, "on north", "on south");
+        Assert.DoesNotContain("_child", await _slurm.AsRoot("ps -eo args"), StringComparison.Ordinal);
+        await AssertExact(AssertSaved(job.Output.Text));
+    }
+
+    [Fact]
     public async Task A_follower_saves_and_ends_when_its_leader_is_killed()
     {
         WriteSweep(Never);
@@ -237,11 +279,12 @@ public sealed partial class SlurmTests : IAsyncLifetime
             metadata: {name: tiny}
             spec:
               resources: {workers: 2}
+              {{(_python is null ? "" : "metric: {name: loss_denoise}")}}
               trial:
                 dataset: {name: modes}
-                model: {width: 4, latent_dim: 16, feature_dim: 16}
+                {{(_python is null ? "model: {width: 4, latent_dim: 16, feature_dim: 16}" : "step: train.py:Step")}}
+                {{(_python is null ? "negatives: 2" : "")}}
                 batch_size: 4
-                negatives: 2
                 steps: {{steps}}
                 shards: {data: 4}
                 checkpoint: {every: {{Never}} }
@@ -317,7 +360,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
 
         // A job uses AVX2, which all nodes have. Outside a job, divco run would use the best instructions of this processor.
         await _slurm.AsUser(
-            "env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING DIVCO_CPU_INSTRUCTIONS=avx2 "
+            $"env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING DIVCO_CPU_INSTRUCTIONS=avx2 DIVCO_PYTHON={_python} "
                 + "divco run sweep.yaml --workers 1 --devices cpu:1 --id tiny --results undisturbed"
         );
         Assert.Equal(ReadNewest("undisturbed"), ReadNewest("results"));

@@ -55,6 +55,47 @@ public sealed class BadNightTests(ITestOutputHelper output)
         output.WriteLine((await scenario.Run("why", "night")).Output);
     }
 
+    /// <summary>Only children use the GPUs, so a fault costs no server. The stopped server does, and its children must not outlive it.</summary>
+    [Fact]
+    public async Task Trials_with_a_step_in_Python_end_a_bad_night_with_the_hashes_of_a_quiet_one()
+    {
+        await using var scenario = CreateScenario(gpus: 6);
+        SmallStep.InstallOnGpus(scenario, gpus: 6);
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 12, trials: 8));
+        string[] run = ["run", "sweep.yaml", "--id", "night", "--devices", "gpu"];
+        var quiet = Parse(await scenario.Run([.. run, "--results", "quiet", "-o", "json"]));
+
+        scenario.Environment["NULLGPU_LOG"] = Directory
+            .CreateDirectory(Path.Combine(scenario.Folder, "night-log"))
+            .FullName;
+        scenario.Write("5.taken", AllMemory);
+        using var terminal = new PseudoTerminal();
+        var command = StartRedirected(scenario, $">{terminal.Path}", [.. run, "--processes", "2"]);
+        await WaitForUpdate(scenario, gpu: 1);
+        scenario.Write("1.hung", "");
+        terminal.Dispose();
+        await WaitForUpdate(scenario, gpu: 3);
+        scenario.Write("3.broken", "");
+        await WaitForLog(scenario, "silo-1", "ECC", times: 2);
+        scenario.Write("4.taken", AllMemory);
+
+        // The hung trial keeps the sweep from ending before this.
+        await WaitForLog(scenario, "silo-0", "no progress", times: 1);
+        Assert.True(Signals.Send(scenario.Processes.Servers("--name", "silo-1").Single(), Signal.Stop));
+        Assert.True(await command.WaitForExit(_night) == 0, $"{command}");
+
+        var night = Parse(await scenario.Run("get", "night", "-o", "json"));
+        Assert.Equal(8, night.Status.Trials.Count(trial => trial.State == State.Succeeded));
+        Assert.Equal(ListHashes(quiet), ListHashes(night));
+        Assert.Mentions(ReadLog(scenario, "silo-0"), "no progress", "cuda:1", "hung");
+        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:5", "set aside", "cuda:3", "ECC");
+        Assert.Equal(2, ReadLog(scenario, "silo-0").Split("is up as").Length);
+        await Deadline.Until("the end of all children", () =>
+            scenario.Processes.Running(Path.GetFileName(NullGpus.Python!)).Count == 0
+        );
+        output.WriteLine((await scenario.Run("why", "night")).Output);
+    }
+
     [Fact]
     public async Task A_server_starts_with_the_GPUs_that_work_and_takes_the_others_when_they_recover()
     {

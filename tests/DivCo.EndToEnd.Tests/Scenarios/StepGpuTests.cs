@@ -1,0 +1,162 @@
+using DivCo.EndToEnd.Tests.Processes;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Steps in Python, with PyTorch for CUDA on null GPUs.</summary>
+[Trait("speed", "long")]
+public sealed class StepGpuTests
+{
+    private const int Steps = 24;
+    private const string InBf16 = "precision: bf16";
+
+    [Theory]
+    [InlineData("test_replacements.py", "OnGpu")]
+    [InlineData("test_child_gpu.py", "Faults")]
+    public async Task The_child_alone_passes(string file, string tests)
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Environment["PYTHONPATH"] = Installation.PythonPath;
+        var path = Path.Combine(Installation.Repository, "tests/python", file);
+        var python = scenario.Start("python", NullGpus.Python!, [path, tests]);
+        Assert.True(await python.WaitForExit(Deadline.Training) == 0, $"{python}");
+    }
+
+    [Fact]
+    public async Task One_two_and_three_GPUs_give_one_hash_also_after_a_killed_child()
+    {
+        await using var scenario = CreateScenario(gpus: 3);
+        var alone = await Finish(Start(scenario, "one", workers: 1));
+        Assert.Equal(alone, await Finish(Start(scenario, "two", workers: 2)));
+
+        var before = CountUpdates(scenario, gpu: 2);
+        var run = Start(scenario, "three", workers: 3);
+        await WaitForUpdates(scenario, gpu: 2, before + Steps);
+        var server = scenario.Processes.Servers().Single();
+        Assert.DoesNotContain("libtorch_cpu", File.ReadAllText($"/proc/{server}/maps"), StringComparison.Ordinal);
+        Assert.True(
+            Signals.Send(scenario.GpuLog.Events.Last(one => one is { Kind: "update", Gpu: 2 }).Process, Signal.Kill)
+        );
+        Assert.Equal(alone, await Finish(run));
+
+        Assert.Empty(scenario.GpuLog.Problems);
+        Assert.DoesNotContain(scenario.GpuLog.Events, one => one.Kind == "context" && one.Process == server);
+    }
+
+    [Fact]
+    public async Task A_single_worker_never_waits_for_its_GPU_between_two_reports()
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        var spec = SmallStep.CreateSweep(Steps, more: InBf16).Replace("report_every: 2", $"report_every: {Steps}");
+        (await scenario.Run("run", scenario.Write("sweep.yaml", spec))).MustSucceed();
+
+        // Audits add updates, and wait. They get rarer, so most updates are far from any.
+        var updates = scenario.GpuLog.Steps(gpu: 0, updatesPerStep: 1);
+        var quiet = updates.Count(update => update is { Waits: 0, UpPageable: 0, DownPageable: 0, UpPinned: > 0 });
+        Assert.True(quiet > Steps, string.Join('\n', updates));
+    }
+
+    [Theory]
+    [InlineData("broken", 1)]
+    [InlineData("hung", 2)]
+    public async Task A_run_avoids_a_full_GPU_and_replaces_one_that_fails_without_a_new_server(
+        string fault,
+        int workers
+    )
+    {
+        await using var scenario = CreateScenario(gpus: 4);
+        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "0.4";
+        scenario.Write("0.taken", "81920");
+        var undisturbed = await Finish(Start(scenario, "quiet", workers: 1));
+
+        var before = CountUpdates(scenario, gpu: 1);
+        var run = Start(scenario, "disturbed", workers);
+        await WaitForUpdates(scenario, gpu: 1, before + Steps);
+        scenario.Write($"1.{fault}", "");
+        Assert.Equal(undisturbed, await Finish(run));
+        Assert.Equal(Enumerable.Range(1, workers + 1), scenario.GpuLog.Contexts);
+        Assert.DoesNotContain("restarting", run.Errors.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task After_a_lack_of_memory_a_new_child_continues_from_the_same_update()
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(Steps));
+        var undisturbed = Hashes.From(await scenario.Run("run", "sweep.yaml", "--results", "quiet", "-o", "json"));
+
+        // The file is outside the step's state, so only one child finds it.
+        scenario.Write("greedy", "");
+        scenario.Write(
+            "greedy.py",
+            $$"""
+            import os, divco, torch, train
+
+            class Step(train.Step):
+                @divco.update("G")
+                def g(self, batch):
+                    loss = super().g(batch)
+                    if batch["step"] == 13 and os.path.exists("{{scenario.Folder}}/greedy"):
+                        os.remove("{{scenario.Folder}}/greedy")
+                        torch.empty(1 << 40, device="cuda")
+                    return loss
+            """
+        );
+        var result = await scenario.Run("run", "sweep.yaml", "--set", "step=greedy.py:Step", "-o", "json");
+        Assert.Equal(undisturbed, Hashes.From(result));
+        Assert.Mentions(result.Errors, "out of GPU memory");
+        Assert.Equal(3, scenario.GpuLog.Events.Count(one => one.Kind == "context"));
+        var second = scenario
+            .GpuLog.Events.Where(one => one.Kind == "update")
+            .CountBy(one => one.Process)
+            .Min(one => one.Value);
+        Assert.InRange(second, 1, (2 * Steps) - 1);
+    }
+
+    [Fact]
+    public async Task A_step_that_never_fits_fails_after_three_children()
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Environment["NULLGPU_MIB"] = "1200";
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 2, more: "arguments: {scratch_mib: 2000}"));
+        var result = await scenario.Run("run", "sweep.yaml");
+        result.MustEndWith(1);
+        Assert.Mentions(result.Output + result.Errors, "3 times", "1.95 GiB", "trial.batch_size");
+    }
+
+    [Fact]
+    public async Task A_step_that_lacks_the_memory_of_other_programs_waits_for_it()
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Environment["NULLGPU_MIB"] = "1200";
+        var taken = scenario.Write("0.taken", "1000");
+        var spec = SmallStep.CreateSweep(steps: 2, more: "arguments: {scratch_mib: 500}");
+        var command = scenario.Divco("run", scenario.Write("sweep.yaml", spec), "-o", "json");
+        await command.WaitForLine("other programs leave less", Deadline.Training);
+        File.Delete(taken);
+        Assert.True(await command.WaitForExit(Deadline.Training) == 0, $"{command}");
+        Assert.DoesNotContain("batch_size", command.Errors.Text, StringComparison.Ordinal);
+    }
+
+    private static Scenario CreateScenario(int gpus)
+    {
+        var scenario = new Scenario();
+        SmallStep.InstallOnGpus(scenario, gpus);
+        return scenario;
+    }
+
+    private static DivcoProcess Start(Scenario scenario, string id, int workers)
+    {
+        var file = scenario.Write($"{id}.yaml", SmallStep.CreateSweep(Steps, workers, more: InBf16));
+        return scenario.Divco("run", file, "--id", id, "-o", "json");
+    }
+
+    private static async Task<Hashes> Finish(DivcoProcess run) =>
+        Hashes.From(new CommandResult(await run.WaitForExit(Deadline.Training), run.Output.Text, run.Errors.Text));
+
+    /// <summary>Counts those of audits too.</summary>
+    private static int CountUpdates(Scenario scenario, int gpu) =>
+        scenario.GpuLog.Events.Count(one => one.Kind == "update" && one.Gpu == gpu);
+
+    private static Task WaitForUpdates(Scenario scenario, int gpu, int count) =>
+        Deadline.Until($"{count} updates on GPU {gpu}", () => CountUpdates(scenario, gpu) >= count, Deadline.Training);
+}
