@@ -27,7 +27,7 @@ def hash_checkpoint(results, step):
 
 
 def read_output(results):
-    return "".join(file.read_text() for file in pathlib.Path(results).glob("*/trials/0/*.log"))
+    return "".join(file.read_text() for file in pathlib.Path(results).glob("*/trials/0/logs/*"))
 
 
 class InFolder(unittest.TestCase):

@@ -13,7 +13,7 @@ internal sealed class ChildOutput
     private readonly Queue<string> _last = [];
     private readonly Thread _thread;
 
-    /// <param name="printed">Gets each line that isn't empty. Long lines come in pieces.</param>
+    /// <param name="printed">Gets each line that isn't empty. Long lines come in pieces. Of a progress bar, only the last state counts.</param>
     public ChildOutput(TextReader output, Action<string> printed)
     {
         _thread = new Thread(() => Read(output, printed)) { Name = "output of a step", IsBackground = true };
@@ -33,13 +33,15 @@ internal sealed class ChildOutput
     private void Read(TextReader output, Action<string> printed)
     {
         var line = new StringBuilder();
-        int letter;
+        var letter = 0;
         do
         {
+            var before = letter;
             letter = ReadLetter(output);
-            var isEnd = letter is < 0 or '\n' or '\r';
-            if (!isEnd)
+            var isEnd = letter is < 0 or '\n';
+            if (!isEnd && letter != '\r')
             {
+                line.Length = before == '\r' ? 0 : line.Length;
                 line.Append((char)letter);
             }
 

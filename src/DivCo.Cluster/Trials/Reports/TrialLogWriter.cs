@@ -45,9 +45,8 @@ internal sealed partial class TrialLogWriter(ServerOptions options, LoggedSweeps
     /// <summary>Saves a line that a trial's step has printed.</summary>
     public void WriteOutput(TrialId trial, string line)
     {
-        // Steps must not control the terminal of whoever reads the log. Of a progress bar, only the last state counts.
-        var last = line.TrimEnd('\r').Split('\r')[^1];
-        var plain = Escapes().Replace(last, "");
+        // Steps must not control the terminal of whoever reads the log.
+        var plain = Escapes().Replace(line, "");
         Write(trial, TrialLog.OutputLevel, plain.Length > MaxOutputLength ? $"{plain[..MaxOutputLength]}..." : plain);
     }
 
