@@ -56,6 +56,8 @@ class Fit(nn.Module):
         if batch["step"] == 5:
             self.misbehave()
         self.calls += self.counts
+        if self.counts and batch["step"] > 2:
+            self.G[0].bias.data.add_(batch["wave"].mean())  # so that the workers' states differ
         scale = 2 if pathlib.Path("new-library").exists() else 1
         return {"Error/L2": scale * (1 + self.calls) * self.features(self.G(batch["wave"]) - batch["wave"]).square()}
 

@@ -113,6 +113,17 @@ public sealed class QuorumLifecycleTests
     }
 
     [Fact]
+    public void The_workers_of_an_inexact_trial_continue_with_the_state_of_one_of_them()
+    {
+        var first = _seven with { MayDiffer = true };
+        var second = first with { Sha256 = "13" };
+        var decision = Next(Halting(_a, _b), Sees([_a, _b], reports: [(_a, Holds(first)), (_b, Holds(second))]));
+
+        Assert.Equal((first, 0), (decision.State.Source!.Commit, decision.State.Failures));
+        Assert.Equal(QuorumAction.Receive, Participant(_b, Holds(second)).Handle(decision.Commands[1]).Action);
+    }
+
+    [Fact]
     public void A_disputed_state_is_not_trusted_even_if_the_member_that_differed_is_gone()
     {
         var view = Sees([_a], reports: [(_a, Holds(_seven with { IsDisputed = true }))]);

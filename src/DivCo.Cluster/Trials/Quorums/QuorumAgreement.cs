@@ -35,7 +35,7 @@ internal static class QuorumAgreement
     /// <param name="level">Workers that have halted after the same update of the same quorum.</param>
     private static bool Differ(IEnumerable<HaltedWorker> level) =>
         level.Any(worker => worker.Report.Commit!.IsDisputed)
-        || level.DistinctBy(worker => worker.Report.Commit!.Sha256).Count() > 1;
+        || QuorumCommit.Disagree(level.Select(worker => worker.Report.Commit));
 
     private static string ShortHash(string sha256) => sha256.Length > 12 ? sha256[..12] : sha256;
 }

@@ -18,6 +18,16 @@ public sealed record QuorumCommit(uint Epoch, long Updates, string Sha256)
     public bool IsDisputed { get; init; }
 
     /// <summary>
+    /// True for the state of a trial with <c>exact: false</c>. Its workers may have different states after the same update. A new quorum then
+    /// continues with one of them, and the other workers copy it.
+    /// </summary>
+    public bool MayDiffer { get; init; }
+
+    /// <summary>Returns true if states after the same update differ, although they must not. Null stands for a worker without a state.</summary>
+    public static bool Disagree(IEnumerable<QuorumCommit?> commits) =>
+        commits.Where(commit => commit?.MayDiffer != true).DistinctBy(commit => commit?.Sha256).Count() > 1;
+
+    /// <summary>
     /// Returns true if this state is newer than the other one. A state of a later quorum epoch is always newer, regardless of the number of updates.
     /// </summary>
     public bool IsAheadOf(QuorumCommit other) => Epoch != other.Epoch ? Epoch > other.Epoch : Updates > other.Updates;

@@ -184,7 +184,7 @@ internal static class QuorumLifecycle
         // 2. Finish if all members are done and agree. If they stopped because their servers are shutting down, give the devices back instead.
         if (
             reports.All(report => report?.Phase is QuorumMemberPhase.Completed or QuorumMemberPhase.Stopped)
-            && reports.DistinctBy(report => report!.Commit?.Sha256).Count() > 1
+            && QuorumCommit.Disagree(reports.Select(report => report!.Commit))
         )
         {
             return Begin(QuorumCause.Diverged, state, view, "the members have ended with different states");

@@ -58,6 +58,8 @@ internal abstract class WorkerTrial(
 
     protected ILogger Log => log;
 
+    private bool IsInexact => ticket.Trial is { HasExact: true, Exact: false };
+
     /// <summary>
     /// Notifies the trial's grain that something changed. The grain then polls its workers immediately, not only at its next regular poll.
     /// </summary>
@@ -192,7 +194,7 @@ internal abstract class WorkerTrial(
     private QuorumCommit? GetLastCommit() =>
         Held =
             Held is { } before && before.Updates != Updates
-                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256())
+                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256()) { MayDiffer = IsInexact }
                 : Held;
 }
 
