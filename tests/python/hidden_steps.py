@@ -4,6 +4,7 @@ import functools
 import itertools
 import random
 
+import divco
 import numpy as np
 import torch
 from ordinary_steps import Base, Rows
@@ -195,6 +196,23 @@ class Pool(Base):
     def loss(self, x, y, batch):
         self.pool.append(x)
         return super().loss(random.choice(self.pool) if len(self.pool) > 6 else x, y, batch)
+
+
+class ClearedAfterEachUpdate(Base):
+    """Between two steps, the state is that of a new child. But it passes from one shard of a worker to the next."""
+
+    named = "step.seen"
+
+    def setup(self):
+        self.seen = []
+
+    def loss(self, x, y, batch):
+        self.seen.append(x)
+        return super().loss(x, y, batch) * len(self.seen)
+
+    @divco.after("g")
+    def clear(self, step):
+        self.seen.clear()
 
 
 class LazyModule(Base):

@@ -301,7 +301,9 @@ class Commands(InFolder):
 
         best.export("exported")
         stored = _weights._read_file(pathlib.Path("exported/G.safetensors"))
-        self.assertEqual({name: one.dtype for name, one in stored.items()}, dict.fromkeys(("gain", "tied"), torch.bfloat16))
+        self.assertEqual(
+            {name: one.dtype for name, one in stored.items()}, dict.fromkeys(("gain", "tied"), torch.bfloat16)
+        )
         step = Adapting("base.pt")
         with warnings.catch_warnings():
             warnings.simplefilter("error")

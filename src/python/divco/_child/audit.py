@@ -6,6 +6,7 @@ child would be that has loaded the state. A checkpoint's proof is the result of 
 
 import contextlib
 import dataclasses
+import functools
 import io
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -34,11 +35,13 @@ class Plan:
         updates: The "name" of each, its "step", and the "rates" of its networks.
         decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
         read_rows: Returns new tensors for the shard.
+        repeats: True to compute each update twice, as a worker with several shards does.
     """
 
     updates: list[Mapping[str, Any]]
     decays: Mapping[str, float] | None
     read_rows: Callable[[], Mapping[str, Any]]
+    repeats: bool = False
 
 
 class Auditor:
@@ -71,12 +74,13 @@ class Auditor:
 
     def audit(self, plan: Plan) -> dict[str, str]:
         """Returns the result of `rehearse`. Raises StepError if a new child would compute other bits."""
+        repeating = dataclasses.replace(plan, repeats=self._training.step.shards > 1)
         with self._undoing() as undo:
-            proof = self._run(plan, undo)
+            proof = self._run(repeating, undo)
             self._rewound = {}
             new = self._try(plan, undo, is_rewound=lambda _: True)
             if new != proof:
-                raise self._explain(plan, undo, proof, new)
+                raise self._explain(repeating, undo, proof, new)
         if changed := self._state.list_changed_constants():
             raise StepError(
                 f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
@@ -127,11 +131,12 @@ class Auditor:
             for update in plan.updates:
                 name = update["name"]
                 places = training.places[name]
-                self._renew(is_rewound)
                 with self._refusing_writes(name, is_checked=is_rewound is None):
-                    computed = training.compute(
-                        update["step"], name, [0], lambda _: plan.read_rows(), lambda one, name=name: observe(name, one)
-                    )
+                    for _ in range(2 if plan.repeats else 1):
+                        self._renew(is_rewound)
+                        computed = training.compute(
+                            update["step"], name, [0], lambda _: plan.read_rows(), functools.partial(observe, name)
+                        )
                 found[f"update {name}"] = tensors.checksum(training.slots[0][places.start : places.layout.length])
                 self._renew(is_rewound)
                 training.apply(computed, 1, computed.unreached, update["rates"])

@@ -236,7 +236,9 @@ class Session:
         self._switches.check(method)
         named = result if isinstance(result, Mapping) else {method: result}
         if not named or not all(isinstance(name, str) for name in named):
-            raise StepError(f"{self._step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
+            raise StepError(
+                f"{self._step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys"
+            )
         return named
 
     def _call_sample(self, batch: Batch) -> dict[str, Tensor]:
@@ -440,7 +442,9 @@ def _write(file: int, rows: list[_Row], kept: int, names: list[str] | None, desc
 
     answers = [{"tensors": [], "descriptions": [], "measures": row.measures} for row in rows]
     for row, answer in zip(rows[:kept], answers):
-        answer["tensors"] = [add(name, tensor) for name, tensor in row.tensors.items() if names is None or name in names]
+        answer["tensors"] = [
+            add(name, tensor) for name, tensor in row.tensors.items() if names is None or name in names
+        ]
     for image in images:
         for parts, answer in zip(_describe(rows[:described], **image), answers):
             answer["descriptions"].append([add(image["name"], part) for part in parts])
@@ -462,7 +466,9 @@ def _fit(image: Tensor | None, name: str, shape: list[int]) -> Tensor:
     """Returns an image on the CPU, with the size of all others. Only features of one size can be compared."""
     if image is None or image.dim() != 3 or len(image) != shape[0]:
         found = "no such tensor" if image is None else list(image.shape)
-        raise StepError(f"{name} must be an image with {shape[0]} channels in all rows and samples, but one has {found}")
+        raise StepError(
+            f"{name} must be an image with {shape[0]} channels in all rows and samples, but one has {found}"
+        )
     host = image.float().cpu()
     return host if list(host.shape) == shape else F.adaptive_avg_pool2d(host, shape[1:])
 

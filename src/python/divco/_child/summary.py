@@ -4,7 +4,7 @@ import contextlib
 import os
 import sys
 from collections.abc import Iterator, Mapping
-from typing import Any
+from unittest import mock
 
 import torch
 import torch.distributed
@@ -16,7 +16,6 @@ from .step import CONSTANT, MEAN, PER_SHARD, SUMMED, find_attribute
 from .training import Training
 
 _TORCH = os.path.dirname(torch.__file__)
-_GROUP_QUESTIONS = ("is_initialized", "get_world_size", "get_rank")
 _LIGHTNING_CLOCK = ("global_step", "current_epoch")
 _RULES = {
     MEAN: "get the mean of the shards",
@@ -45,21 +44,19 @@ class Summary:
     @contextlib.contextmanager
     def watch_process_group(self) -> Iterator[None]:
         """Notes the lines outside PyTorch that ask for a process group during the block."""
-        originals = {name: getattr(torch.distributed, name, None) for name in _GROUP_QUESTIONS}
-        originals = {name: function for name, function in originals.items() if function is not None}
-        codes = {function.__code__ for function in originals.values()}
+        c10d = getattr(torch.distributed, "distributed_c10d", None)
+        users = self._group_users
 
-        # Replacing the functions would miss code that has imported them by name.
-        def note(frame: Any, event: str, _: object) -> None:
-            if event == "call" and frame.f_code in codes and not frame.f_back.f_code.co_filename.startswith(_TORCH):
-                self._group_users.append(f"{frame.f_back.f_code.co_filename}:{frame.f_back.f_lineno}")
+        # Replacing is_initialized would miss code that has imported it by name, so watch what that function reads.
+        class Watched(getattr(c10d, "GroupMember", object)):
+            @property
+            def WORLD(self) -> None:
+                caller = sys._getframe(2)
+                if not caller.f_code.co_filename.startswith(_TORCH):
+                    users.append(f"{caller.f_code.co_filename}:{caller.f_lineno}")
 
-        before = sys.getprofile()
-        sys.setprofile(note)
-        try:
+        with mock.patch.object(c10d, "GroupMember", Watched()) if c10d else contextlib.nullcontext():
             yield
-        finally:
-            sys.setprofile(before)
 
     def describe(self, training: Training) -> list[str]:
         """Returns lines about the updates, the user's optimizers, the frozen networks and the buffers."""
