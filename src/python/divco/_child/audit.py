@@ -16,7 +16,7 @@ from torch import Tensor
 
 from . import objects, tensors
 from .data import checksum_batch
-from .errors import StepError, format_names
+from .errors import LostStateError, StepError, format_names
 from .losses import Outcome
 from .state import State
 from .training import Training, refuse_write
@@ -108,11 +108,14 @@ class Auditor:
         now = self._take_snapshot(live)
 
         def undo() -> None:
-            now.restore()
             self._training.step.prepare(None)
-            with torch.no_grad():
-                for tensor, copy in zip(live, copies):
-                    _restore(tensor, copy)
+            try:
+                now.restore()
+                with torch.no_grad():
+                    for tensor, copy in zip(live, copies):
+                        _restore(tensor, copy)
+            except (torch.OutOfMemoryError, MemoryError) as error:
+                raise LostStateError("the step ran out of memory while it undid a rehearsal") from error
 
         with contextlib.redirect_stdout(_Muted()):
             yield undo

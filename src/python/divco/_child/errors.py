@@ -25,6 +25,12 @@ class ShortageError(StepError):
     kind = "shortage"
 
 
+class LostStateError(StepError):
+    """A failure in the middle of a change of the state. A new child may succeed, but must not take this one's state."""
+
+    kind = "crash"
+
+
 class DeviceError(StepError):
     """A fault of the GPU, which says nothing about the step."""
 
