@@ -242,7 +242,7 @@ class Commands(InFolder):
 
         PIL.Image.new("RGB", (21, 13)).save("odd.png")
         best.generate("sized", input="odd.png", size="input")
-        self.assertEqual(PIL.Image.open("sized/target/odd.png").size, (21, 13))
+        self.assertEqual(read_image("sized/target/odd.png").shape, (1, 3, 13, 21))
 
         table = command("get", sweep.id)
         self.assertRegex(table, "psnr.*loss_f")

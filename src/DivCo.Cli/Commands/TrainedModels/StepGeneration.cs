@@ -110,7 +110,7 @@ internal sealed class StepGeneration(
         }
 
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "generated");
-        using var interrupted = inference.Runner.Abort.Register(() =>
+        using var interrupted = inference.Abort.Register(() =>
             terminal.WriteRemark($"the samples so far are in {folder}")
         );
         step.RowsPerBatch = IsScaled ? Probe.Rows : 1;
@@ -251,7 +251,7 @@ internal sealed class StepGeneration(
     private List<StepRow> ReadImages(string[] paths)
     {
         var isSecond = arguments.GetValue(From) == "B" || Data is ["b" or "target"];
-        var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference.Runner);
+        var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference.CreateRunner());
         var width = (int)Images[0].Shape[2];
         var height = (int)Images[0].Shape[1];
         var others = inputs.Images.Count(image => image.Size is { } own && own != (width, height));
@@ -265,7 +265,7 @@ internal sealed class StepGeneration(
         List<StepRow> rows = [];
         foreach (var image in inputs.Images)
         {
-            inference.Runner.Abort.ThrowIfCancellationRequested();
+            inference.Abort.ThrowIfCancellationRequested();
             try
             {
                 rows.Add(StepRow.FromImage(image, Images, Config, IsScaled));

@@ -20,14 +20,14 @@ internal sealed class StepInference : IDisposable
     private StepInference(OfflineCheckpoint checkpoint, StepHost host, bool loadsData, Terminal terminal)
     {
         Checkpoint = checkpoint;
-        Runner = new BatchRunner(Threads: 1, host.Kill) { Progress = Inference.CreateProgress(terminal) };
+        Abort = host.Kill;
         _terminal = terminal;
         _step = new(() => Start(host, loadsData));
     }
 
     public OfflineCheckpoint Checkpoint { get; }
 
-    public BatchRunner Runner { get; }
+    public CancellationToken Abort { get; }
 
     /// <summary>Finds the step's code and the device that a command names, and calls <paramref name="use"/>.</summary>
     /// <exception cref="CommandException">The user doesn't trust the code, or it fails.</exception>
@@ -85,7 +85,10 @@ internal sealed class StepInference : IDisposable
     /// <param name="seed">Seed of the samples. Null for the trial's.</param>
     /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
     public T Use<T>(StepRow example, ulong? seed, bool measures, Func<TrainedStep, T> use) =>
-        _step.Value.Use(new(Checkpoint.Config, example, Runner) { Seed = seed, Measures = measures }, use);
+        _step.Value.Use(new(Checkpoint.Config, example, CreateRunner()) { Seed = seed, Measures = measures }, use);
+
+    /// <summary>Returns a runner for work that begins now. It has one thread, because more would load libtorch.</summary>
+    public BatchRunner CreateRunner() => new(Threads: 1, Abort) { Progress = Inference.CreateProgress(_terminal) };
 
     public void Dispose()
     {
