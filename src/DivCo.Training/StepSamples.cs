@@ -6,7 +6,7 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Training;
 
-/// <summary>The picture and the sample metrics of the checkpoints of a user's step. The training waits while its child computes them.</summary>
+/// <summary>The picture and the sample metrics of the checkpoints of a user's step. The training waits while its child makes the samples.</summary>
 internal sealed class StepSamples : ICheckpointSamples
 {
     private readonly PythonReplica _replica;
@@ -38,13 +38,21 @@ internal sealed class StepSamples : ICheckpointSamples
         var (field, advice) = _replica.Dataset is null
             ? ("trial.step", "give divco.Data the argument held_out")
             : ("trial.dataset.path", "add a folder test (or testA and testB), or write the pack with held_out");
-        return (probe, $"{field}: there are no held-out rows, so measure gets training rows and can't show overfitting; {advice}");
+        return (
+            probe,
+            $"{field}: there are no held-out rows, so measure gets training rows and can't show overfitting; {advice}"
+        );
     }
 
     public (byte[] Png, Dictionary<string, double> Metrics) Compute(WrittenCheckpoint checkpoint)
     {
         using var files = StepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
-        return TrainedStep.Use(_replica.Python, files, _options, step => (_evaluation.Draw(step), _evaluation.Compute(step)));
+        var (draw, judge) = TrainedStep.Use(_replica.Python, files, _options, step =>
+            (_evaluation.PreparePicture(step), _evaluation.PrepareMetrics(step))
+        );
+
+        // The training has its child back.
+        return (draw(), judge());
     }
 
     public void Dispose() { }

@@ -23,36 +23,44 @@ public sealed class StepEvaluation(StepRows training, StepRows heldOut)
     /// <summary>The row with which to probe the step.</summary>
     public StepRow Example => heldOut.Get(0);
 
-    /// <summary>Returns the picture of a few held-out rows and their samples, as PNG.</summary>
-    public byte[] Draw(TrainedStep step) => step.Draw([.. heldOut.ChooseShown().Select(heldOut.Get)]);
+    /// <summary>Makes the samples of a few held-out rows. Returns a function that draws them as PNG, and that no longer needs the step.</summary>
+    public Func<byte[]> PreparePicture(TrainedStep step)
+    {
+        var rows = step.SampleForPicture([.. heldOut.ChooseShown().Select(heldOut.Get)]);
+        return () => StepPicture.Encode(rows, step.IsImage);
+    }
 
-    /// <summary>Returns the mean results of <c>measure</c>. If the step generates an image of the data, adds its image distance and diversity.</summary>
+    /// <summary>
+    /// Makes the samples for the metrics, and returns a function that no longer needs the step. The function returns the mean results of
+    /// <c>measure</c>. If the step generates an image of the data, it adds the image distance and the diversity.
+    /// </summary>
     /// <param name="measuredRows">The most rows that <c>measure</c> gets.</param>
     /// <exception cref="DatasetException">The rows are damaged.</exception>
     /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
-    public Dictionary<string, double> Compute(TrainedStep step, int measuredRows = MeasuredRows)
+    public Func<Dictionary<string, double>> PrepareMetrics(TrainedStep step, int measuredRows = MeasuredRows)
     {
         var measured = heldOut.Choose(step.Probe.Measures.Count > 0 ? measuredRows : 0);
-        var request = new SampleRequest { Measured = measured.Length };
+        var measuring = new SampleRequest { Measured = measured.Length };
         if (!step.Probe.GeneratedImages.Any())
         {
-            return Average(Sample(step, heldOut, measured, request));
+            var means = Average(Sample(step, heldOut, measured, measuring));
+            return () => means;
         }
 
-        // Usually both need the same samples, so one series serves them. It has the values that two would have.
-        var (judged, describing) = _judge.ChooseSamples(step);
+        // Usually the judge needs the same samples, so one series serves both. It has the values that two would have.
+        var (judged, request) = _judge.ChooseSamples(step);
         var isShared = _judge.Rows == heldOut && judged.Zip(measured).All(pair => pair.First == pair.Second);
-        var samples = isShared
-            ? Sample(step, heldOut, [.. judged, .. measured.Skip(judged.Length)], describing with { Measured = measured.Length })
-            : Sample(step, _judge.Rows, judged, describing);
-        var metrics = Average(isShared ? samples : Sample(step, heldOut, measured, request));
-        metrics = metrics.Concat(_judge.Judge(step, samples[..judged.Length])).ToDictionary();
+        var shared = isShared ? measured : [];
+        int[] rows = [.. judged, .. shared.Skip(judged.Length)];
+        var samples = Sample(step, _judge.Rows, rows, request with { Measured = shared.Length });
+        var metrics = Average(isShared ? samples : Sample(step, heldOut, measured, measuring));
         if (step.Probe.IsRandom)
         {
             metrics[MetricNames.Diversity] = MeasureDiversity(step);
         }
 
-        return metrics;
+        var judge = _judge.Prepare(step, samples[..judged.Length]);
+        return () => metrics.Concat(judge()).ToDictionary();
     }
 
     private static List<SampleResult> Sample(TrainedStep step, StepRows data, int[] rows, SampleRequest request) =>

@@ -18,7 +18,7 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
     /// <summary>The rows from which the samples are made, and with which they are compared.</summary>
     public StepRows Rows { get; } = heldOut.Count >= ImageDistance.LeastHeldOut ? heldOut : training;
 
-    /// <summary>Returns the row of each sample that <see cref="Judge"/> needs, and the request for their descriptions.</summary>
+    /// <summary>Returns the row of each sample that <see cref="Prepare"/> needs, and the request for their descriptions.</summary>
     public (int[] Rows, SampleRequest Request) ChooseSamples(TrainedStep step)
     {
         var rows = ChooseRows(step.Probe);
@@ -26,24 +26,16 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
         return (Repeat(rows, count), RequestDescriptions(step.Probe.GeneratedImages, count));
     }
 
+    /// <summary>Reads the real rows. Returns a function that computes the metrics, and that no longer needs the step.</summary>
     /// <param name="samples">The samples that <see cref="ChooseSamples"/> asks for.</param>
-    public Dictionary<string, double> Judge(TrainedStep step, List<SampleResult> samples)
+    public Func<Dictionary<string, double>> Prepare(TrainedStep step, List<SampleResult> samples)
     {
-        var generated = ToDescriptions(samples);
-        var realRows = ReadReal(step, step.Probe.GeneratedImages);
-        var real = ToDescriptions(realRows);
-        var realism = ImageDistance.Average([.. generated.Zip(real, ImageDistance.MeasureRealism)]);
-        var metrics = ImageDistance.Report(realism, MeasureFit(step, generated, realRows));
-        if (
-            training.Dataset is LabelledImages images
-            && !ReadsMoreThanLabel(step.Probe)
-            && TrainingCopies.Measure(generated[0], images, step.Abort) is { } share
-        )
-        {
-            metrics[MetricNames.CopiedShare] = share;
-        }
-
-        return metrics;
+        var probe = step.Probe;
+        var real = ReadReal(step, probe.GeneratedImages);
+        var translates = Rows.Dataset is ImageDomains && probe.Inputs.Count > 0;
+        var sources = probe.GeneratedImages.Select(image => probe.Batch.First(other => other.Name != image.Name));
+        var inputs = translates ? ToDescriptions(ReadReal(step, sources)) : null;
+        return () => Judge(probe, ToDescriptions(samples), real, inputs, step.Abort);
     }
 
     private static bool ReadsMoreThanLabel(StepProbe probe) => probe.Inputs.Any(input => input != StepRow.Label);
@@ -55,7 +47,10 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
     private static ImageDescription[][] ToDescriptions(List<SampleResult> rows) =>
         [
             .. rows.SelectMany(row => row.Descriptions.Index())
-                .GroupBy(image => image.Index, image => new ImageDescription(image.Item[0], image.Item[1], image.Item[2]))
+                .GroupBy(
+                    image => image.Index,
+                    image => new ImageDescription(image.Item[0], image.Item[1], image.Item[2])
+                )
                 .Select(descriptions => descriptions.ToArray()),
         ];
 
@@ -78,6 +73,30 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
         return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
     }
 
+    private static Estimate MeasureFit(
+        ImageDescription[][] generated,
+        List<SampleResult> realRows,
+        ImageDescription[][]? inputs
+    )
+    {
+        var real = ToDescriptions(realRows);
+        var count = generated[0].Length;
+        if (FindLabels(realRows) is { } labels)
+        {
+            return ImageDistance.MeasureLabelFit(generated[0], Repeat(labels, count), real[0], labels);
+        }
+
+        var conditions = Array.ConvertAll(inputs ?? real, images => Repeat(images, count));
+        if (inputs is null)
+        {
+            return ImageDistance.Average([.. generated.Zip(conditions, ImageDistance.MeasureTargetFit)]);
+        }
+
+        return generated.Length == 1
+            ? ImageDistance.MeasureInputFit(generated[0], conditions[0])
+            : ImageDistance.MeasureDomainFit(generated, conditions, real);
+    }
+
     /// <summary>Returns true if the label is the condition. Beside other inputs, that's only so for the images of a folder.</summary>
     private bool IsJudgedByLabel(StepProbe probe) =>
         probe.Inputs.Contains(StepRow.Label)
@@ -89,31 +108,28 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
             ? Rows.ChooseByClass(ImageDistance.Samples)
             : Rows.Choose(ImageDistance.Samples);
 
-    private Estimate MeasureFit(TrainedStep step, ImageDescription[][] generated, List<SampleResult> realRows)
+    /// <param name="inputs">For translations between two domains, the input of each generated image. Otherwise null.</param>
+    private Dictionary<string, double> Judge(
+        StepProbe probe,
+        ImageDescription[][] generated,
+        List<SampleResult> realRows,
+        ImageDescription[][]? inputs,
+        CancellationToken abort
+    )
     {
-        var real = ToDescriptions(realRows);
-        var count = generated[0].Length;
-        if (FindLabels(realRows) is { } labels)
+        var realism = ImageDistance.Average([.. generated.Zip(ToDescriptions(realRows), ImageDistance.MeasureRealism)]);
+        var fit = probe.Inputs.Count == 0 ? default : MeasureFit(generated, realRows, inputs);
+        var metrics = ImageDistance.Report(realism, fit);
+        if (
+            training.Dataset is LabelledImages images
+            && !ReadsMoreThanLabel(probe)
+            && TrainingCopies.Measure(generated[0], images, abort) is { } share
+        )
         {
-            return ImageDistance.MeasureLabelFit(generated[0], Repeat(labels, count), real[0], labels);
+            metrics[MetricNames.CopiedShare] = share;
         }
 
-        if (step.Probe.Inputs.Count == 0)
-        {
-            return default;
-        }
-
-        if (Rows.Dataset is not ImageDomains)
-        {
-            var targets = real.Select(images => Repeat(images, count));
-            return ImageDistance.Average([.. generated.Zip(targets, ImageDistance.MeasureTargetFit)]);
-        }
-
-        var sources = step.Probe.GeneratedImages.Select(image => step.Probe.Batch.First(one => one.Name != image.Name));
-        var inputs = Array.ConvertAll(ToDescriptions(ReadReal(step, sources)), images => Repeat(images, count));
-        return generated.Length == 1
-            ? ImageDistance.MeasureInputFit(generated[0], inputs[0])
-            : ImageDistance.MeasureDomainFit(generated, inputs, real);
+        return metrics;
     }
 
     private List<SampleResult> ReadReal(TrainedStep step, IEnumerable<TensorField> images)
@@ -124,7 +140,8 @@ internal sealed class StepJudge(StepRows training, StepRows heldOut)
             Kept = IsJudgedByLabel(step.Probe) ? rows.Length : 0,
             Names = [StepRow.Label],
         };
-        var key = $"{request.Kept} {step.Probe.Rows} {string.Join(' ', request.Images.Select(image => image.Field.Name))}";
+        var key =
+            $"{request.Kept} {step.Probe.Rows} {string.Join(' ', request.Images.Select(image => image.Field.Name))}";
         if (!_real.TryGetValue(key, out var real))
         {
             real = [.. step.Read([.. rows.Select(Rows.Get)], request)];

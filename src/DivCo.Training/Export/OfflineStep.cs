@@ -37,7 +37,8 @@ public sealed class OfflineStep : IDisposable
 
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <exception cref="StepException">The step's frozen tensors aren't those of the training, or its code has failed.</exception>
-    public T Use<T>(SampleOptions options, Func<TrainedStep, T> use) => TrainedStep.Use(_step, _checkpoint, options, use);
+    public T Use<T>(SampleOptions options, Func<TrainedStep, T> use) =>
+        TrainedStep.Use(_step, _checkpoint, options, use);
 
     public void Dispose()
     {

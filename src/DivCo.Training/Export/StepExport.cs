@@ -69,7 +69,9 @@ public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyLi
     }
 
     private static IEnumerable<string> ListKeys(StepOutline outline, string tensor) =>
-        outline.Keys.GetValueOrDefault(tensor, [tensor]).Select(key => key.Replace(CompiledPart, "", StringComparison.Ordinal));
+        outline
+            .Keys.GetValueOrDefault(tensor, [tensor])
+            .Select(key => key.Replace(CompiledPart, "", StringComparison.Ordinal));
 
     private static void WriteChild(string name, List<TensorEntry> tensors, SharedFile weights, string folder)
     {
@@ -84,7 +86,9 @@ public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyLi
         );
         using var stream = File.Create(FolderBounds.Resolve(folder, $"{name}.safetensors"));
         stream.Write(Safetensors.EncodeHeader(entries));
-        foreach (var piece in entries.SelectMany(entry => weights.ReadPieces(sources[entry.Name].Offset!.Value, entry.Bytes)))
+        foreach (
+            var piece in entries.SelectMany(entry => weights.ReadPieces(sources[entry.Name].Offset!.Value, entry.Bytes))
+        )
         {
             stream.Write(piece.Span);
         }

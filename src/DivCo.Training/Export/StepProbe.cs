@@ -82,7 +82,9 @@ public sealed record StepProbe(
             {
                 yield return $"'{Violation.Shorten(name)}' can't name a metric; use 1 to {StepFields.MaxNameLength} printable characters";
             }
-            else if (name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || KnownMetrics.All.Contains(name))
+            else if (
+                name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || KnownMetrics.All.Contains(name)
+            )
             {
                 yield return $"its metric {name} has the name of a loss or of a built-in metric; rename it";
             }

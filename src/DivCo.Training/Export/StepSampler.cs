@@ -27,7 +27,9 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
             Step = checkpoint?.Manifest.Step ?? 0,
             Seed = seed,
         };
-        return child.Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle]).HasExtraState;
+        return child
+            .Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle])
+            .HasExtraState;
     }
 
     /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
@@ -145,7 +147,9 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
         var offset = 0L;
         foreach (var (position, (field, _)) in read[rows[0]].Index())
         {
-            entries.Add(new(field.Name, field.IsInteger ? Integers : Floats, [rows.Count, .. field.Shape]) { Offset = offset });
+            entries.Add(
+                new(field.Name, field.IsInteger ? Integers : Floats, [rows.Count, .. field.Shape]) { Offset = offset }
+            );
             foreach (var bytes in rows.Select(row => read[row][position].Bytes))
             {
                 _rows.Write(offset, bytes);
@@ -168,7 +172,9 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
             throw child.Reject($"its answer to {kind} doesn't fit the rows");
         }
 
-        var bytes = answers.SelectMany(answer => answer.Descriptions.SelectMany(parts => parts).Concat(answer.Tensors)).Sum(entry => (long)ToField(entry).Bytes);
+        var bytes = answers
+            .SelectMany(answer => answer.Descriptions.SelectMany(parts => parts).Concat(answer.Tensors))
+            .Sum(entry => (long)ToField(entry).Bytes);
         if (bytes > _results.Length)
         {
             throw child.Reject($"its answer to {kind} has more bytes than its file");
@@ -204,7 +210,9 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
             throw child.Reject("a tensor has an impossible type or shape");
         }
 
-        var bytes = entry.Shape.Aggregate(entry.Dtype == Integers ? 8.0 : 4.0, (product, side) => product * Math.Max(1, side));
+        var bytes = entry.Shape.Aggregate(entry.Dtype == Integers ? 8.0 : 4.0, (product, side) =>
+            product * Math.Max(1, side)
+        );
         return entry.Shape.Count <= MaxRank && bytes <= Array.MaxLength
             ? new(entry.Name, [.. entry.Shape], entry.Dtype == Integers)
             : throw new StepException(

@@ -43,7 +43,12 @@ public sealed class TrainedStep
     /// <param name="checkpoint">Null for the weights that the step has now.</param>
     /// <exception cref="CheckpointException">The step has extra state, and its file is missing or damaged.</exception>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
-    internal static T Use<T>(PythonStep step, StepCheckpoint? checkpoint, SampleOptions options, Func<TrainedStep, T> use)
+    internal static T Use<T>(
+        PythonStep step,
+        StepCheckpoint? checkpoint,
+        SampleOptions options,
+        Func<TrainedStep, T> use
+    )
     {
         using var loan = step.Borrow(options.Runner.Abort);
         using var sampler = new StepSampler(step.Child);
@@ -94,14 +99,18 @@ public sealed class TrainedStep
         var data = shown[0].Place is null
             ? shown.Select(row => row.Read())
             : Read(shown, new() { Kept = SampleRequest.All }).Select(row => row.Tensors);
-        return [.. shown.Zip(data, (row, tensors) => new StepPicture.Row(row.Caption, [.. tensors.Where(IsDrawn)], []))];
+        return
+        [
+            .. shown.Zip(data, (row, tensors) => new StepPicture.Row(row.Caption, [.. tensors.Where(IsDrawn)], [])),
+        ];
 
         // The caption has the class.
-        bool IsDrawn(RowTensor tensor) => tensor.Field.Name != StepRow.Label || Config.Task != TaskNames.ClassConditional;
+        bool IsDrawn(RowTensor tensor) =>
+            tensor.Field.Name != StepRow.Label || Config.Task != TaskNames.ClassConditional;
     }
 
-    /// <summary>Returns the <see cref="StepPicture"/> of a few rows as PNG.</summary>
-    internal byte[] Draw(IReadOnlyList<StepRow> rows)
+    /// <summary>Returns the first rows with their data and their samples.</summary>
+    internal List<StepPicture.Row> SampleForPicture(IReadOnlyList<StepRow> rows)
     {
         var shown = ReadForPicture(rows);
         var draws = Probe.IsRandom ? StepPicture.MostDraws : Math.Min(1, Probe.Outputs.Count);
@@ -111,7 +120,7 @@ public sealed class TrainedStep
             shown[position % shown.Count].Draws.Add(sample.Tensors);
         }
 
-        return StepPicture.Encode(shown, IsImage);
+        return shown;
     }
 
     private IEnumerable<SampleResult> RunBatches(
@@ -133,6 +142,10 @@ public sealed class TrainedStep
         }
 
         List<StepRow> ListRows(long number) =>
-            [.. Enumerable.Range(0, size).Select(row => rows[(int)(Math.Min(count - 1, (number * size) + row) % rows.Count)])];
+            [
+                .. Enumerable
+                    .Range(0, size)
+                    .Select(row => rows[(int)(Math.Min(count - 1, (number * size) + row) % rows.Count)]),
+            ];
     }
 }

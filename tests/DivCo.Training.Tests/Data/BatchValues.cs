@@ -30,7 +30,9 @@ internal static class BatchValues
     }
 
     public static Dictionary<string, double[]> ReadRow(BatchSource source, int index) =>
-        source.Fields.Zip(source.ReadRow(index)).ToDictionary(one => one.First.Name, one => ToNumbers(one.First, one.Second));
+        source
+            .Fields.Zip(source.ReadRow(index))
+            .ToDictionary(one => one.First.Name, one => ToNumbers(one.First, one.Second));
 
     private static double[] ToNumbers(TensorField field, ReadOnlySpan<byte> bytes) =>
         field.IsInteger

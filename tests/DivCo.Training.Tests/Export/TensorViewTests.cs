@@ -39,7 +39,18 @@ public sealed class TensorViewTests
         {
             var real = RowTensor.FromFloats("scan", [2, 2], [-1000, 0, 0, 3000]);
             var sample = RowTensor.FromFloats("scan", [2, 2], [0, 0, 0, last]);
-            return StepPicture.Encode([new("row 0", [real], [[sample]])], isImage: _ => false);
+            return StepPicture.Encode(
+                [
+                    new(
+                        "row 0",
+                        [real],
+                        [
+                            [sample],
+                        ]
+                    ),
+                ],
+                isImage: _ => false
+            );
         }
     }
 }

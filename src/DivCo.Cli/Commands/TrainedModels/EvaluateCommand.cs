@@ -125,10 +125,16 @@ internal static class EvaluateCommand
             heldOut.Count,
             arguments.IsGiven(Samples) ? arguments.GetValue(Samples) : StepEvaluation.MeasuredRows
         );
-        var metrics = inference.Use(evaluation.Example, arguments.GetValue(Seed), measures: true, step => evaluation.Compute(step, rows));
+        var judge = inference.Use(evaluation.Example, arguments.GetValue(Seed), measures: true, step =>
+            evaluation.PrepareMetrics(step, rows)
+        );
+        var metrics = judge();
         if (metrics.Count == 0)
         {
-            throw new CommandException(ExitCode.Usage, $"the trial's step has no method measure, and no sample that is an image of the data; {Advice}");
+            throw new CommandException(
+                ExitCode.Usage,
+                $"the trial's step has no method measure, and no sample that is an image of the data; {Advice}"
+            );
         }
 
         WarnOfCopies(metrics, terminal);

@@ -13,7 +13,9 @@ internal static class ExportCommand
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
-        var own = checkpoint.Config.Step is null ? null : StepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
+        var own = checkpoint.Config.Step is null
+            ? null
+            : StepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
         var files = own?.Files
             ?? PyTorchExport.Write(
                 checkpoint.Config,

@@ -105,7 +105,13 @@ internal static class GenerateCommand
         ];
         return errors.Length > 0
             ? throw new CommandException(ExitCode.Usage, errors)
-            : Inference.RunAsync(arguments, terminal, inference => Generate(inference, arguments, terminal), inference => StepGeneration.Run(inference, arguments, terminal), cancel);
+            : Inference.RunAsync(
+                arguments,
+                terminal,
+                inference => Generate(inference, arguments, terminal),
+                inference => StepGeneration.Run(inference, arguments, terminal),
+                cancel
+            );
     }
 
     private static void Generate(Inference inference, ParseResult arguments, Terminal terminal)
@@ -115,7 +121,9 @@ internal static class GenerateCommand
         var config = inference.Checkpoint.Config;
         CheckInputOptions(arguments, config);
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
-        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths ? FindInputs(paths, side, inference.Runner) : null;
+        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths
+            ? FindInputs(paths, side, inference.Runner)
+            : null;
         var dataset = inputs is null
             ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
             : InputImages.CreatePlaceholder(config);

@@ -144,7 +144,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 Format = manifest.Format ?? config.Dataset.Format,
                 InputFormat = manifest.InputFormat ?? config.Dataset.InputFormat,
             };
-            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset }) { StepName = trial.HasStep ? trial.Step : null };
+            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset })
+            {
+                StepName = trial.HasStep ? trial.Step : null,
+            };
         }
         catch (InvalidDataException e)
         {

@@ -31,7 +31,8 @@ internal sealed class StepGeneration(
     /// <summary>Names of the values that must come from the data set or from --input.</summary>
     private List<string> Data => [.. Probe.Inputs.Where(input => !IsLabel(input))];
 
-    private List<TensorField> Images => [.. Probe.Batch.Where(tensor => Data.Contains(tensor.Name) && step.IsImage(tensor))];
+    private List<TensorField> Images =>
+        [.. Probe.Batch.Where(tensor => Data.Contains(tensor.Name) && step.IsImage(tensor))];
 
     private bool ReadsBothDomains => Config.Task == Tasks.Unpaired && Data.Count == 2;
 
@@ -43,11 +44,8 @@ internal sealed class StepGeneration(
 
     public static void Run(StepInference inference, ParseResult arguments, Terminal terminal)
     {
-        inference.Use(
-            ChooseExample(inference, arguments),
-            arguments.GetValue(Seed),
-            measures: false,
-            step => new StepGeneration(step, inference, arguments, terminal).Generate()
+        inference.Use(ChooseExample(inference, arguments), arguments.GetValue(Seed), measures: false, step =>
+            new StepGeneration(step, inference, arguments, terminal).Generate()
         );
     }
 
@@ -57,7 +55,9 @@ internal sealed class StepGeneration(
         var checkpoint = inference.Checkpoint;
         if (checkpoint.Config.Task != Tasks.Tensors)
         {
-            return StepRow.CreateBlank(CreateLabels(checkpoint, []) ?? InputImages.CreatePlaceholder(checkpoint.Config));
+            return StepRow.CreateBlank(
+                CreateLabels(checkpoint, []) ?? InputImages.CreatePlaceholder(checkpoint.Config)
+            );
         }
 
         return arguments.GetValue(Input) is { Length: > 0 } paths
@@ -138,8 +138,7 @@ internal sealed class StepGeneration(
     {
         const string NotRandom = "the step's sample draws no random numbers; remove the option";
         var hasInput = arguments.IsGiven(Input);
-        var reads =
-            $"the step's sample reads {string.Join(" and ", Probe.Inputs.DefaultIfEmpty("no data"))}";
+        var reads = $"the step's sample reads {string.Join(" and ", Probe.Inputs.DefaultIfEmpty("no data"))}";
         (Option[] Options, bool AreRefused, string Reason)[] rules =
         [
             (
@@ -147,7 +146,11 @@ internal sealed class StepGeneration(
                 true,
                 "a step draws its own latents; remove the option, or load the networks into PyTorch (divco export)"
             ),
-            ([Size], Config.Task == Tasks.Tensors, "only for images, but the trial's data are tensors; remove the option"),
+            (
+                [Size],
+                Config.Task == Tasks.Tensors,
+                "only for images, but the trial's data are tensors; remove the option"
+            ),
             ([Seed], !Probe.IsRandom, NotRandom),
             (
                 [Count],
@@ -208,7 +211,8 @@ internal sealed class StepGeneration(
         }
 
         var data = OpenRows(inference, arguments);
-        var indexes = Conditions.Length == 0 || ReadsLabel ? data.ChooseShown() : ResolveConditions(names: null, data.Count);
+        var indexes =
+            Conditions.Length == 0 || ReadsLabel ? data.ChooseShown() : ResolveConditions(names: null, data.Count);
         return [.. indexes.Select(data.Get)];
     }
 
@@ -233,7 +237,12 @@ internal sealed class StepGeneration(
         var labelled = numbers.Select(label => NameRows(label).ConvertAll(row => row.WithLabel(labels, label)));
 
         // All attributes get the same random numbers, so that their samples can be compared.
-        return labels.Vectors is null ? [[.. labelled.SelectMany(list => list)]] : [.. labelled];
+        return labels.Vectors is null
+            ?
+            [
+                [.. labelled.SelectMany(list => list)],
+            ]
+            : [.. labelled];
 
         List<StepRow> NameRows(int label)
         {

@@ -39,9 +39,16 @@ internal sealed class StepInference : IDisposable
         CancellationToken cancel
     )
     {
-        var located = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).LocateImages(arguments.GetValue(Arguments.Dataset));
+        var located = checkpoint
+            .LocateCode(arguments.GetValue(Arguments.TrustCode))
+            .LocateImages(arguments.GetValue(Arguments.Dataset));
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
-        using var inference = new StepInference(located, host, loadsData: !arguments.IsGiven(GenerateCommand.Input), terminal);
+        using var inference = new StepInference(
+            located,
+            host,
+            loadsData: !arguments.IsGiven(GenerateCommand.Input),
+            terminal
+        );
         try
         {
             use(inference);
@@ -49,9 +56,10 @@ internal sealed class StepInference : IDisposable
         catch (StepException e)
         {
             cancel.ThrowIfCancellationRequested();
-            string[] advice = e.Fault is StepFault.Shortage or StepFault.Device && host.Gpu is not null
-                ? ["to compute without the GPU, use --devices cpu"]
-                : [];
+            string[] advice =
+                e.Fault is StepFault.Shortage or StepFault.Device && host.Gpu is not null
+                    ? ["to compute without the GPU, use --devices cpu"]
+                    : [];
             throw new CommandException(ExitCode.Failed, [e.Message, .. advice]);
         }
     }
@@ -73,7 +81,10 @@ internal sealed class StepInference : IDisposable
 
         if (split is not null)
         {
-            throw new CommandException(ExitCode.Usage, "the step's data has no held-out rows; use the training rows, or give divco.Data the argument held_out");
+            throw new CommandException(
+                ExitCode.Usage,
+                "the step's data has no held-out rows; use the training rows, or give divco.Data the argument held_out"
+            );
         }
 
         _terminal.WriteRemark(OfflineCheckpoint.NoHeldOutWarning);
@@ -98,9 +109,18 @@ internal sealed class StepInference : IDisposable
         }
     }
 
-    private static async Task<StepHost> FindHostAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    private static async Task<StepHost> FindHostAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
     {
-        var devices = await LocalMachine.ResolveDevicesAsync(Inference.ReadDeviceChoice(arguments), terminal, cancel, forSteps: true);
+        var devices = await LocalMachine.ResolveDevicesAsync(
+            Inference.ReadDeviceChoice(arguments),
+            terminal,
+            cancel,
+            forSteps: true
+        );
         var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
         return new(StepHardware.DescribeClass(gpu?.Hardware))
         {
@@ -115,7 +135,9 @@ internal sealed class StepInference : IDisposable
         var step = new OfflineStep(Checkpoint.Config, Checkpoint.Folder, Checkpoint.Manifest, host, loadsData);
         if (step.HasOtherRows)
         {
-            _terminal.WriteRemark("warning: the step's Dataset has other rows than in the training, so results may differ from earlier ones");
+            _terminal.WriteRemark(
+                "warning: the step's Dataset has other rows than in the training, so results may differ from earlier ones"
+            );
         }
 
         return step;

@@ -23,7 +23,13 @@ internal static class RowProducts
     public static void Inner(FeatureRows rows, FeatureRows columns, TakeRow take)
     {
         var products = new ColumnProducts(columns.ToColumns());
-        ForBlocks(rows, columns.Count, block => products.Multiply(block).AsColumnMajorArray(), BatchRunner.Inline, take);
+        ForBlocks(
+            rows,
+            columns.Count,
+            block => products.Multiply(block).AsColumnMajorArray(),
+            BatchRunner.Inline,
+            take
+        );
     }
 
     /// <summary>

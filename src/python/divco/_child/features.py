@@ -22,8 +22,8 @@ class PhotoFeatures:
 
     _MOST_PIXELS = 64 * 64
 
-    def __init__(self, weights: pathlib.Path):
-        self._network = ResNet18(stages=2, path=weights).float().to(memory_format=torch.channels_last)
+    def __init__(self, weights: pathlib.Path, device: str = "cpu"):
+        self._network = ResNet18(stages=2, path=weights).to(device, torch.float32, memory_format=torch.channels_last)
 
     def describe(self, images: Tensor) -> tuple[Tensor, Tensor]:
         """Returns the features and the layout of images [N, 1 or 3, H, W] in [-1, 1]."""
@@ -51,9 +51,10 @@ class FixedFilters:
     _TEXTURE_WEIGHT = 8
     _SATURATION_WEIGHT = 2
 
-    def __init__(self, channels: int):
+    def __init__(self, channels: int, device: str = "cpu"):
         inputs = (channels, *self._WIDTHS)
-        self._filters = [_draw_filters(layer, inputs[layer], width) for layer, width in enumerate(self._WIDTHS)]
+        drawn = [_draw_filters(layer, inputs[layer], width) for layer, width in enumerate(self._WIDTHS)]
+        self._filters = [filters.to(device) for filters in drawn]
         self._thumbnail_side = min(max(math.isqrt(512 // channels), 1), 8)
 
     def describe(self, images: Tensor) -> tuple[Tensor, Tensor]:

@@ -175,7 +175,7 @@ class Session:
         """Returns the first `count` rows of the data. See `_write` for `wanted`."""
         parts = self._read_parts(file, batch, count)
         rows = [_Row(row) for part, size in parts for row in _split(part, size)]
-        return _write(results, rows[:count], **wanted)
+        return _write(results, rows[:count], self._device.name, **wanted)
 
     def sample(
         self, file: int, results: int, batch: Json, count: int, number: int, measured: int, wanted: Json
@@ -196,7 +196,7 @@ class Session:
             for position, single in enumerate(unchanged, first):
                 self._generators.seed("measure", number, position)
                 rows[position].measures = self._call_measure(single, rows[position].tensors)
-        return _write(results, rows[:count], **wanted)
+        return _write(results, rows[:count], self._device.name, **wanted)
 
     def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
@@ -422,7 +422,9 @@ def _take_row(value: Any, row: int, count: int) -> Any:
     return [_take_row(part, row, count) for part in value]
 
 
-def _write(file: int, rows: list[_Row], kept: int, names: list[str] | None, described: int, images: list[Json]) -> list:
+def _write(
+    file: int, rows: list[_Row], device: str, kept: int, names: list[str] | None, described: int, images: list[Json]
+) -> list[Json]:
     """Writes tensors to a file. Returns the "tensors", "descriptions" and "measures" of each row.
 
     Args:
@@ -446,33 +448,36 @@ def _write(file: int, rows: list[_Row], kept: int, names: list[str] | None, desc
             add(name, tensor) for name, tensor in row.tensors.items() if names is None or name in names
         ]
     for image in images:
-        for parts, answer in zip(_describe(rows[:described], **image), answers):
+        for parts, answer in zip(_describe(rows[:described], device, **image), answers):
             answer["descriptions"].append([add(image["name"], part) for part in parts])
     return answers
 
 
-def _describe(rows: list[_Row], name: str, shape: list[int], weights: str | None) -> Iterator[tuple[Tensor, ...]]:
-    """Yields the description of each row's image. It's computed on the CPU, so it takes none of a GPU's memory."""
-    images = [_fit(row.tensors.get(name), name, shape) for row in rows]
+def _describe(
+    rows: list[_Row], device: str, name: str, shape: list[int], weights: str | None
+) -> Iterator[tuple[Tensor, ...]]:
+    """Yields the description of each row's image, on the host. A GPU computes it, because the training waits."""
+    images = [_fit(row.tensors.get(name), name, shape).to(device) for row in rows]
     size = min(max(_MOST_DESCRIBED_VALUES // torch.Size(shape).numel(), 1), _MOST_DESCRIBED_IMAGES)
     for start in range(0, len(images), size):
-        with torch.no_grad(), torch.device("cpu"):
+        with torch.no_grad():
             batch = torch.stack(images[start : start + size])
-            parts = (*_create_network(shape[0], weights).describe(batch), features.create_thumbnails(batch))
-        yield from zip(*parts)
+            parts = (*_create_network(shape[0], weights, device).describe(batch), features.create_thumbnails(batch))
+        yield from zip(*(part.cpu() for part in parts))
 
 
 def _fit(image: Tensor | None, name: str, shape: list[int]) -> Tensor:
-    """Returns an image on the CPU, with the size of all others. Only features of one size can be compared."""
+    """Returns an image with the size of all others. Only features of one size can be compared."""
     if image is None or image.dim() != 3 or len(image) != shape[0]:
         found = "no such tensor" if image is None else list(image.shape)
         raise StepError(
             f"{name} must be an image with {shape[0]} channels in all rows and samples, but one has {found}"
         )
-    host = image.float().cpu()
-    return host if list(host.shape) == shape else F.adaptive_avg_pool2d(host, shape[1:])
+    return image.float() if list(image.shape) == shape else F.adaptive_avg_pool2d(image.float(), shape[1:])
 
 
 @functools.cache
-def _create_network(channels: int, weights: str | None) -> features.PhotoFeatures | features.FixedFilters:
-    return features.FixedFilters(channels) if weights is None else features.PhotoFeatures(pathlib.Path(weights))
+def _create_network(channels: int, weights: str | None, device: str) -> features.PhotoFeatures | features.FixedFilters:
+    if weights is None:
+        return features.FixedFilters(channels, device)
+    return features.PhotoFeatures(pathlib.Path(weights), device)

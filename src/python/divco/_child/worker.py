@@ -245,7 +245,8 @@ class Worker:
             return self._session.probe(file, **fields)
 
     def read_rows(self, file: int, results: int, **fields: Any) -> list[Json]:
-        return self._session.read_rows(file, results, **fields)
+        with self._checking_device():
+            return self._session.read_rows(file, results, **fields)
 
     def sample(self, file: int, results: int, **fields: Any) -> list[Json]:
         with self._checking_device():
