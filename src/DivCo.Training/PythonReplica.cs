@@ -44,6 +44,9 @@ public sealed class PythonReplica : Replica
     /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(StepLosses.NameMetric)];
 
+    /// <inheritdoc cref="StepProcess.PeakBytes"/>
+    public long PeakChildBytes => Python.Child.PeakBytes;
+
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 

@@ -5,7 +5,6 @@ using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
 using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -29,11 +28,6 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
     public static TrialMemory Estimate(TrainingConfig config)
     {
-        if (config.Step is { } step)
-        {
-            return EstimateStep(step);
-        }
-
         var model = config.Model;
         var weights = CountWeights(config);
         var averaged = config.Optimizer.Average > 0 ? weights[0] : 0;
@@ -84,26 +78,6 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
     public override string ToString() =>
         $"at least {Format(CpuBytes())} of memory on a CPU, or {Format(GpuBytes)} on a GPU and {Format(StateBytes)} on its host";
-
-    /// <summary>Counts the tensors of an own step, without its activations. The estimate is 0 if the file can't be read here.</summary>
-    private static TrialMemory EstimateStep(StepConfig step)
-    {
-        try
-        {
-            var tensors = StepFile
-                .Read(step.File)
-                .Description.Tensors.ToLookup(tensor => tensor.Role == TensorRole.Trained);
-            var networks = tensors[true]
-                .GroupBy(tensor => tensor.Network)
-                .Select(network => network.Sum(tensor => tensor.StoredBytes))
-                .ToList();
-            return new(3 * networks.Sum(), networks.Max() + tensors[false].Sum(tensor => tensor.StoredBytes));
-        }
-        catch (Exception e) when (e is ExportedNetworkException or IOException or UnauthorizedAccessException)
-        {
-            return new(0, 0);
-        }
-    }
 
     private static string Format(long bytes) => FormattableString.Invariant($"{bytes / (double)(1 << 30):0.0#} GiB");
 

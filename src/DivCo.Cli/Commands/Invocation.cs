@@ -8,6 +8,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Python;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using Grpc.Core;
@@ -87,6 +88,7 @@ internal sealed class Invocation(Terminal terminal)
                 or EvaluationException
                 or ExportedNetworkException
                 or MemoryShortageException
+                or StepException
                 or StoredFileException
                 or TorchUnusableException
                 or TrainingConfigException;

@@ -71,7 +71,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<SweepFile> CheckNetworksAsync(SweepFile written)
     {
-        var file = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.Devices), cancel);
+        var devices = arguments.GetValue(Arguments.Devices);
+        var file = StepFields.HasStep(written.Spec)
+            ? await new StepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written)
+            : await NetworkCheck.RunAsync(written, devices, cancel);
         SpecInput.WriteFindings(file, terminal);
         return file;
     }

@@ -16,9 +16,14 @@ internal static class SpecInput
         return file.Errors.Count == 0 ? file.Spec : throw new CommandException(ExitCode.Usage);
     }
 
-    /// <summary>Prints the warnings and errors of a sweep file, with line and column.</summary>
+    /// <summary>Prints the summary of a sweep's step, and its warnings and errors with line and column.</summary>
     public static void WriteFindings(SweepFile file, Terminal terminal)
     {
+        foreach (var line in file.StepSummary)
+        {
+            terminal.WriteInfo(line);
+        }
+
         foreach (var warning in file.Warnings)
         {
             terminal.Write(warning.ToMessage(file.Path, MessageKind.Warning));

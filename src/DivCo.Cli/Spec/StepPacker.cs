@@ -1,5 +1,5 @@
 using System.ComponentModel;
-using System.Diagnostics;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
@@ -7,6 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Python;
 using DivCo.Training.Rules;
 using Google.Protobuf;
 
@@ -159,17 +160,14 @@ internal static class StepPacker
 
     private static async Task<Answer> RunPythonAsync(string request, string folder, CancellationToken cancel)
     {
-        var python = Environment.GetEnvironmentVariable("DIVCO_PYTHON") is { Length: > 0 } named ? named : "python3";
+        var python = ChildEnvironment.Python;
         var advice = "install PyTorch 2.10 or later there, or set DIVCO_PYTHON to the python that has it";
-        var start = new ProcessStartInfo(python, ["-c", Start, Path.Combine(AppContext.BaseDirectory, "python")])
-        {
-            WorkingDirectory = folder,
-        };
-        start.Environment["PYTHONHASHSEED"] = "0";
+        var start = ChildEnvironment.CreateCommand("-c", Start, ChildEnvironment.PackageFolder);
+        start.WorkingDirectory = folder;
         start.Environment["DIVCO_STEPS"] = StepStore.Folder;
         try
         {
-            var end = await ChildProcess.RunAsync(start, System.Text.Encoding.UTF8.GetBytes(request), cancel);
+            var end = await ChildProcess.RunAsync(start, Encoding.UTF8.GetBytes(request), cancel);
             var json = end.Output.Split('\n')[^1];
             if (end.ExitCode == 0 && json.StartsWith('{'))
             {

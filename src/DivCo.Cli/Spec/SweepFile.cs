@@ -22,6 +22,9 @@ internal sealed record SweepFile(
     /// <summary>The fields of the trial whose values divco chose, by path, such as <c>optimizer.lr</c>.</summary>
     public IReadOnlyDictionary<string, string> Suggestions { get; init; } = new Dictionary<string, string>();
 
+    /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
+    public IReadOnlyList<string> StepSummary { get; init; } = [];
+
     internal const string ApiVersion = "divco/v1";
     internal const string Kind = "Sweep";
 

@@ -7,7 +7,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks.Alternating;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Torch;
 using Google.Protobuf.WellKnownTypes;
 
@@ -107,7 +106,7 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
         try
         {
             var trials = string.Join('\n', SelectTrials(hashed).Select(Describe));
-            return $"comparison on {Gpu?.Hardware ?? "the CPU"}\n{Sweep.Metric} {Sweep.Metrics} \n{trials}";
+            return $"comparison on {Gpu?.Hardware ?? "the CPU"}\n{trials}";
         }
         catch (Exception e) when (e is DatasetException or TrainingConfigException or IOException)
         {
@@ -147,7 +146,6 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
         return
         [
             .. found
-                .Concat(CompareGoals(sweep, trials, unusable))
                 .Select(one => one with { Message = one.Message.ReplaceLineEndings(" ").TrimEnd('.') })
                 .Distinct()
                 .OrderByDescending(one => one.IsError),
@@ -190,9 +188,7 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
     private string Describe(TrialSpec trial)
     {
         var config = TrainingConfig.Parse(trial, path => path);
-        var data = trial.HasStep
-            ? StepCheck.DescribeData(config, DataRoot)
-            : TrialNetworkCheck.DescribeData(config, DataRoot);
+        var data = TrialNetworkCheck.DescribeData(config, DataRoot);
         var fields = TrialHash
             .CanonicalText(trial)
             .Split('\n')
@@ -217,19 +213,6 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
         {
             var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
             var config = TrainingConfig.Parse(trial, path => path);
-            if (config.Step is { } step)
-            {
-                if (unusable.Contains(step.File))
-                {
-                    return [];
-                }
-
-                StepCheck.Run(config, dataRoot, device);
-                return StepCheck.CheckHeldOut(config, dataRoot) is { } warning
-                    ? [CreateFinding(warning, isError: false)]
-                    : [];
-            }
-
             return
             [
                 .. TrialNetworkCheck
@@ -252,16 +235,6 @@ internal sealed record NetworkComparison(SweepSpec Sweep, Gpu? Gpu, string? Data
             ];
         }
     }
-
-    private static IEnumerable<NetworkFinding> CompareGoals(
-        SweepSpec sweep,
-        List<TrialSpec> trials,
-        HashSet<string> unusable
-    ) =>
-        from file in trials.Where(trial => trial.HasStep).Select(trial => trial.Step).Except(unusable)
-        where StepCheck.IsStep(file)
-        from error in StepCheck.CheckGoals(sweep, file)
-        select new NetworkFinding(error.Field, error.Description, true);
 
     private static IEnumerable<NetworkFinding> CompareEvaluation(
         TrialSpec trial,

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tasks.OwnStep;
 
 namespace DivCo.Cluster.ChildProcesses;
 
@@ -20,9 +19,7 @@ internal sealed record NetworkTest(string Path, NetworkUse Use)
     {
         try
         {
-            var reasons = StepCheck.IsStep(Path)
-                ? StepCheck.Compile(Path, Use == NetworkUse.Outline)
-                : NetworkCheck.Run(Path, Use);
+            var reasons = NetworkCheck.Run(Path, Use);
             return new(
                 Error: null,
                 [.. (reasons?.Split('\n') ?? []).Select(reason => $"GPUs cannot train it: {reason}")]

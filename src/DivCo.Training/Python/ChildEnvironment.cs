@@ -36,7 +36,7 @@ public static class ChildEnvironment
     ];
 
     /// <summary>Variables of this program that hold no secret, and that a step or a test may need.</summary>
-    private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, "DIVCO_SCENARIO"];
+    private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, CacheFolder.Variable, "DIVCO_SCENARIO"];
 
     public static string Python =>
         Environment.GetEnvironmentVariable(PythonVariable) is { Length: > 0 } python ? python : "python3";
@@ -48,7 +48,15 @@ public static class ChildEnvironment
     /// <param name="gpu">Null for a CPU thread.</param>
     internal static ProcessStartInfo CreateStart(Guid? gpu)
     {
-        var start = new ProcessStartInfo(Python, ["-u", Path.Combine(PackageFolder, "divco", "_child", "__main__.py")])
+        var start = CreateCommand("-u", Path.Combine(PackageFolder, "divco", "_child", "__main__.py"));
+        start.Environment["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : $"GPU-{gpu}";
+        return start;
+    }
+
+    /// <summary>Returns a command that runs the Python with the variables of a child, but with all GPUs of this process.</summary>
+    public static ProcessStartInfo CreateCommand(params string[] arguments)
+    {
+        var start = new ProcessStartInfo(Python, arguments)
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -66,7 +74,6 @@ public static class ChildEnvironment
             variables[name] = value;
         }
 
-        variables["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : $"GPU-{gpu}";
         variables["PYTHONHASHSEED"] = "0"; // the order of a set
         variables["TORCHINDUCTOR_DETERMINISTIC"] = "1"; // otherwise, torch.compile chooses kernels by their speed
         return start;

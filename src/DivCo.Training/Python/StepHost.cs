@@ -1,3 +1,5 @@
+using DivCo.Protocol.V1;
+
 namespace DivCo.Training.Python;
 
 /// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
@@ -18,4 +20,17 @@ public sealed record StepHost(string HardwareClass)
 
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="StepFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
+
+    /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
+    /// <param name="devices">Number of devices that share this machine's cores.</param>
+    public static int CountLoaders(Resources resources, bool isGpu, int devices)
+    {
+        const int Most = 8;
+        if (resources.HasLoaders)
+        {
+            return resources.Loaders;
+        }
+
+        return isGpu ? Math.Clamp((Environment.ProcessorCount / devices) - 1, 1, Most) : 1;
+    }
 }

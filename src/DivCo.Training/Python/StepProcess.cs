@@ -63,6 +63,16 @@ internal sealed class StepProcess : IDisposable
         _onKill = host.Kill.Register(Kill);
     }
 
+    /// <summary>The most main memory that the running child has used, without its loaders.</summary>
+    public long PeakBytes
+    {
+        get
+        {
+            _process.Refresh();
+            return _process.PeakWorkingSet64;
+        }
+    }
+
     /// <summary>Starts a child, and waits until it has connected.</summary>
     /// <exception cref="StepException">There is no such Python, or it has ended.</exception>
     public static StepProcess Start(StepHost host, CancellationToken cancel)

@@ -5,7 +5,7 @@ using DivCo.Protocol.V1;
 namespace DivCo.Training.Rules;
 
 /// <summary>Checks that metrics, early termination, repeats and the order of results fit together.</summary>
-internal static class GoalRules
+public static class GoalRules
 {
     private const int MostMetrics = 4;
 
@@ -26,7 +26,7 @@ internal static class GoalRules
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),
     ];
 
-    public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
+    internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         CheckReported(spec, space)
             .Concat(CheckMetrics(spec))
             .Concat(CheckRungs(spec, space))

@@ -23,7 +23,7 @@ internal static class NetworkCheck
     public static async Task<SweepFile> RunAsync(SweepFile file, DeviceChoice? devices, CancellationToken cancel)
     {
         var networks = NetworkFields.ValuesIn(file.Spec).ToLookup(network => NetworkFields.IsUpload(network.Value));
-        if (StepFields.HasStep(file.Spec) || !networks[false].Any())
+        if (!networks[false].Any())
         {
             return file;
         }

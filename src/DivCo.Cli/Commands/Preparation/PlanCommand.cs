@@ -26,12 +26,16 @@ internal static class PlanCommand
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var file = await NetworkCheck.RunAsync(source.Resolve().RequireTrust(), devices: null, cancel);
+        var written = source.Resolve().RequireTrust();
+        var hasStep = StepFields.HasStep(written.Spec);
+        var file = hasStep
+            ? await new StepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written)
+            : await NetworkCheck.RunAsync(written, devices: null, cancel);
         var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
-            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel);
+            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, hasStep);
             devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
@@ -51,7 +55,7 @@ internal static class PlanCommand
         var plan = SweepCost.Estimate(spec, devices, measured.Cost);
         var diskBytes = measured.CheckpointBytes * plan.Checkpoints;
         var cacheBytes = CountCacheBytes(spec);
-        var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel);
+        var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel, hasStep);
         var advice = SpeedAdvice.For(spec, hasGpus);
         terminal.WriteResult(
             new
@@ -101,7 +105,7 @@ internal static class PlanCommand
         try
         {
             return await Computation.RunAsync(
-                () => StepMeasurement.Run(trial, TimeSpan.FromSeconds(seconds), cancel),
+                () => StepMeasurement.Run(trial, spec.Resources, TimeSpan.FromSeconds(seconds), cancel),
                 cancel
             );
         }

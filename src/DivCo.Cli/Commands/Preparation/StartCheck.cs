@@ -9,6 +9,7 @@ using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using Grpc.Core;
@@ -41,7 +42,13 @@ internal static class StartCheck
             file = file.With([], [new(StartFields.Field, "the tensors can't be compared on this machine")]);
         }
         catch (Exception e)
-            when (e is RpcException or CommandException or CheckpointException or TrainingConfigException)
+            when (e
+                    is RpcException
+                        or CommandException
+                        or CheckpointException
+                        or TrainingConfigException
+                        or StepException
+            )
         {
             var reason = e is RpcException failure ? $"can't be found: {RpcFailure.Reason(failure)}" : e.Message;
             file = file.With([new Violation(StartFields.Field, reason.Replace($"{StartFields.Field}: ", ""))], []);
@@ -54,10 +61,31 @@ internal static class StartCheck
             var spec = SweepDefaults.Apply(file.Spec);
             spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
             file = file.With(SweepSpecRules.Check(spec), []);
-            var isHere = !NetworkFields.ValuesIn(spec).Any(network => NetworkFields.IsUpload(network.Value));
-            var trials = NetworkComparison.SelectTrials(spec).Select(trial => Describe(trial, source.Folder));
-            taken = isHere ? string.Join('\n', trials.Distinct()) : null;
+            var isHere = NetworkFields
+                .ValuesIn(spec)
+                .All(one => !NetworkFields.IsUpload(one.Value) || StepStore.Find(one.Value) is not null);
+            var trials = NetworkComparison.SelectTrials(spec);
+            var descriptions = StepFields.HasStep(spec)
+                ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
+                : trials.Select(trial => Describe(trial, source.Folder));
+            taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
         }
+    }
+
+    private static string DescribeStep(TrialSpec trial, string source, CancellationToken cancel)
+    {
+        var config = StepCheck.Parse(trial);
+        var rows = StepCheck.OpenRows(config, trial);
+        using var replica = new PythonReplica(
+            config,
+            rows,
+            StepCheck.CreateHost(gpu: null) with
+            {
+                Kill = cancel,
+            },
+            cancel
+        );
+        return replica.StartFrom(new SourceCheckpoint(source, trial.Origin, config, rows));
     }
 
     private static string Describe(TrialSpec trial, string source)

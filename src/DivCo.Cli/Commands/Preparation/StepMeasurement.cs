@@ -10,6 +10,7 @@ using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Steps;
 using DivCo.Training.Torch;
 
@@ -18,13 +19,13 @@ namespace DivCo.Cli.Commands;
 /// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
 internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
 {
-    /// <summary>Fewest steps of a measurement. The first two are much slower, because libtorch still chooses kernels and allocates memory.</summary>
-    private const int FewestSteps = 3;
+    /// <summary>Fewest steps of a measurement. The first ones are much slower: libtorch chooses kernels and allocates memory, and a child audits them.</summary>
+    private const int FewestSteps = 4;
 
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
-    public static StepMeasurement Run(TrialSpec trial, TimeSpan time, CancellationToken cancel)
+    public static StepMeasurement Run(TrialSpec trial, Resources resources, TimeSpan time, CancellationToken cancel)
     {
-        var (devices, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.All);
+        var (devices, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.All, forSteps: trial.HasStep);
         if (devices.Count == 0)
         {
             throw new TorchUnusableException(error ?? "this machine has no device to train on");
@@ -38,7 +39,8 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            return Measure(trial, time, devices[0], folder, cancel);
+            using var replica = CreateReplica(trial, resources, devices[0], cancel);
+            return Measure(replica, trial, time, devices[0], folder, cancel);
         }
         finally
         {
@@ -46,7 +48,37 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         }
     }
 
+    private static Replica CreateReplica(
+        TrialSpec trial,
+        Resources resources,
+        DeviceSlot slot,
+        CancellationToken cancel
+    )
+    {
+        var parsed = trial.HasStep ? StepCheck.Parse(trial) : TrainingConfig.Parse(trial, path => path);
+        var config = parsed with
+        {
+            Steps = Math.Max(trial.Steps, FewestSteps),
+            ReportEvery = 1,
+            CheckpointEvery = int.MaxValue,
+        };
+        if (trial.HasStep)
+        {
+            var host = StepCheck.CreateHost(slot.Gpu) with
+            {
+                Loaders = StepHost.CountLoaders(resources, isGpu: slot.Gpu is not null, devices: 1),
+                Kill = cancel,
+            };
+            return new PythonReplica(config, StepCheck.OpenRows(config, trial), host, cancel);
+        }
+
+        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
+        var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        return new TrainingReplica(config, DatasetCatalog.Open(config, Split.Train, root), LocalDevices.PlaceOf(slot));
+    }
+
     private static StepMeasurement Measure(
+        Replica replica,
         TrialSpec trial,
         TimeSpan time,
         DeviceSlot slot,
@@ -54,19 +86,6 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         CancellationToken cancel
     )
     {
-        var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
-        var config = TrainingConfig.Parse(trial, path => path) with
-        {
-            Steps = Math.Max(trial.Steps, FewestSteps),
-            ReportEvery = 1,
-            CheckpointEvery = int.MaxValue,
-        };
-        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
-        using var replica = new TrainingReplica(
-            config,
-            DatasetCatalog.Open(config, Split.Train, root),
-            LocalDevices.PlaceOf(slot)
-        );
         using var communicator = new ExchangeHub().Join(
             new Quorum("measure/0", 1, ["measure/0"], [new Uri("http://127.0.0.1:1/")]),
             0,
@@ -91,12 +110,19 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             cancel
         );
         var steps = ends.Count / 2;
-        var seconds = Stopwatch.GetElapsedTime(ends[^(steps + 1)], ends[^1]).TotalSeconds / steps;
+        var durations = ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime)
+            .TakeLast(steps)
+            .Select(one => one.TotalSeconds);
+
+        // The slowest step of a child is probably one with an audit, and these soon become rare.
+        var seconds = trial.HasStep ? durations.Order().SkipLast(1).Average() : durations.Average();
+        var hostBytes =
+            Process.GetCurrentProcess().PeakWorkingSet64 + ((replica as PythonReplica)?.PeakChildBytes ?? 0);
         var explanation =
             $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included";
         return new StepMeasurement(
-            new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset.Warning }.OfType<string>())),
-            slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Process.GetCurrentProcess().PeakWorkingSet64,
+            new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset?.Warning }.OfType<string>())),
+            slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : hostBytes,
             written?.Manifest.Files.Values.Sum(file => file.Bytes)
         );
     }

@@ -110,7 +110,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         // GPUs differ too much in speed for an estimate.
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
         {
-            file = (this with { Proposal = await Proposal.MeasureAsync(file.Spec, terminal, cancel) }).Resolve();
+            file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, terminal, cancel));
         }
 
         if (file.Suggestions.Count > 0)
@@ -130,7 +130,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         // Another measurement would give another number of steps.
         if (Proposal is not null && file.Suggestions.ContainsKey("steps") && earlier.Trial is { Steps: > 0 } trial)
         {
-            file = (this with { Proposal = Proposal with { Size = Proposal.Size.WithSteps(trial.Steps) } }).Resolve();
+            file = ResolveAgain(file, Proposal with { Size = Proposal.Size.WithSteps(trial.Steps) });
         }
 
         // The id covers the limits with which the sweep began. Since then, divco extend may have changed them.
@@ -146,5 +146,13 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         }
 
         return spec;
+    }
+
+    /// <summary>Resolves the sweep with another proposal. It keeps the metric, which the check of a step may have chosen.</summary>
+    private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)
+    {
+        var file = (this with { Proposal = proposal }).Resolve();
+        file.Spec.Metric = before.Spec.Metric;
+        return file;
     }
 }

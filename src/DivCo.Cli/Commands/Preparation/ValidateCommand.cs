@@ -14,7 +14,7 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco validate</c>: checks a sweep file, its images and its networks.</summary>
+/// <summary><c>divco validate</c>: checks a sweep file, its images, and its networks or its step.</summary>
 internal static class ValidateCommand
 {
     /// <summary>Memory from which on the estimate is shown. Smaller trials fit on any device.</summary>
@@ -29,8 +29,12 @@ internal static class ValidateCommand
     {
         using var snapshot = new FolderSnapshot();
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
-        var tested = await NetworkCheck.RunAsync(written, arguments.GetValue(Arguments.OneDevice), cancel);
-        var (estimated, memory) = EstimateMemory(tested);
+        var device = arguments.GetValue(Arguments.OneDevice);
+        var hasStep = StepFields.HasStep(written.Spec);
+        var tested = hasStep
+            ? await new StepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true }.RunAsync(written)
+            : await NetworkCheck.RunAsync(written, device, cancel);
+        var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
@@ -53,7 +57,7 @@ internal static class ValidateCommand
         var complete = code == ExitCode.Ok ? SweepDefaults.Apply(file.Spec) : null;
         var advice = complete is null
             ? []
-            : SpeedAdvice.For(complete, await LocalMachine.HasGpusAsync(terminal, cancel));
+            : SpeedAdvice.For(complete, await LocalMachine.HasGpusAsync(terminal, cancel, hasStep));
         if (terminal.Json)
         {
             // The error messages so far are about images, so their field is trial.dataset.
@@ -67,6 +71,7 @@ internal static class ValidateCommand
                     spec = complete is null ? null : JsonOutput.ToJson(complete),
                     images,
                     start,
+                    step = file.StepSummary,
                     least_memory_bytes = memory is null
                         ? null
                         : new

@@ -22,8 +22,6 @@ internal sealed class PythonTrial(
     ILogger<PythonTrial> log
 ) : DeviceTrial<PythonReplica>(ticket, owner, options, hub, grains, time, log)
 {
-    private const int MostLoaders = 8;
-
     /// <summary>Kills the present child. It has no timer, so it needn't be disposed.</summary>
     private readonly CancellationTokenSource _kill = new();
 
@@ -83,12 +81,23 @@ internal sealed class PythonTrial(
         var host = new StepHost(Owner.StepHardwareClass)
         {
             Gpu = Owner.Gpu?.Id,
-            Loaders = Resources.HasLoaders ? Resources.Loaders : CountLoaders(),
+            Loaders = StepHost.CountLoaders(Resources, isGpu: Owner.Gpu is not null, Options.Devices.Count),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
         };
-        return new PythonReplica(config, dataset, host, _dismissed);
+        var replica = new PythonReplica(config, dataset, host, _dismissed);
+        foreach (var line in replica.Summary)
+        {
+            Log.LogInformation("{Trial}: {Line}", Ticket.TrialId, line);
+        }
+
+        foreach (var line in replica.Warnings)
+        {
+            Log.LogWarning("{Trial}: {Line}", Ticket.TrialId, line);
+        }
+
+        return replica;
     }
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
@@ -180,8 +189,4 @@ internal sealed class PythonTrial(
         };
         return cause;
     }
-
-    /// <summary>Returns the default of <c>resources.loaders</c>. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
-    private int CountLoaders() =>
-        Owner.Gpu is null ? 1 : Math.Clamp((Environment.ProcessorCount / Options.Devices.Count) - 1, 1, MostLoaders);
 }

@@ -1,0 +1,210 @@
+using System.Collections.Concurrent;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Hardware;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Python;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. <c>divco validate</c>,
+/// <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
+/// </summary>
+/// <param name="devices">The step runs on the first of these devices.</param>
+internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
+{
+    private const int ShownLines = 30;
+
+    /// <summary>
+    /// True to always start a child, and to show what it prints. Otherwise a check that has passed before is skipped, and the output only appears
+    /// after an error, because the training will print it again.
+    /// </summary>
+    public bool IsThorough { get; init; }
+
+    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+
+    /// <summary>Returns the settings of a trial whose step this user trusts.</summary>
+    /// <exception cref="CommandException">The step's bundle is damaged.</exception>
+    public static TrainingConfig Parse(TrialSpec trial) =>
+        TrainingConfig.Parse(trial, step => StepStore.Locate(step, StepStore.Folder, trustsCode: false));
+
+    /// <summary>Opens a trial's training rows. Null if they come from its step.</summary>
+    /// <exception cref="DatasetException">This machine doesn't have them, or they are damaged.</exception>
+    public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
+        StepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
+
+    public static StepHost CreateHost(Gpu? gpu) =>
+        new(StepHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Loaders = 0 };
+
+    /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
+    public async Task<SweepFile> RunAsync(SweepFile file)
+    {
+        if (file.Errors.Count > 0)
+        {
+            return file;
+        }
+
+        if (file.FindUntrustedSteps().ToList() is [_, ..] untrusted)
+        {
+            return file.With(
+                [],
+                untrusted.Select(one => one with { Description = $"wasn't checked: {one.Description}" })
+            );
+        }
+
+        var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, forSteps: true);
+        var gpu = slots.Count > 0 ? slots[0].Gpu : null;
+        var trials = NetworkComparison.SelectTrials(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
+        foreach (var trial in trials.ToList())
+        {
+            file = await Computation.RunAsync(() => Check(file, trial, gpu), cancel);
+        }
+
+        return file;
+    }
+
+    private static IEnumerable<Violation> CheckGoals(SweepSpec complete, IReadOnlyList<string> reported)
+    {
+        foreach (var (field, name) in GoalRules.MetricsOf(complete).Where(goal => !reported.Contains(goal.Name)))
+        {
+            var advice =
+                name == MetricNames.ImageDistance
+                    ? $". For {name}, its method sample must return an image with the name and the shape of one in the batch"
+                    : NearestKey.Suggest(name, reported);
+            yield return new(
+                field,
+                $"the step doesn't report {name}; choose one of {string.Join(", ", reported)}{advice}"
+            );
+        }
+    }
+
+    /// <summary>Gives a sweep without a metric the step's first loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
+    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
+    {
+        var loss = rehearsal.Metrics.FirstOrDefault(name =>
+            name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal)
+        );
+        var hasMetric = file.Spec is { Metric: not null } or { Metrics.Count: > 0 };
+        if (hasMetric || loss is null || rehearsal.Metrics.Contains(MetricNames.ImageDistance))
+        {
+            return file;
+        }
+
+        var reason =
+            $"trials are ranked by {loss}, because the step samples no image of its data; to change that, set metric";
+        return file with
+        {
+            Spec = new(file.Spec) { Metric = new() { Name = loss } },
+            StepSummary = [.. file.StepSummary, reason],
+        };
+    }
+
+    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu)
+    {
+        var field = StepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        ConcurrentQueue<string> printed = [];
+        try
+        {
+            var host = CreateHost(gpu) with { Printed = IsThorough ? terminal.WriteRemark : Keep };
+            var rehearsal = Rehearse(trial, host);
+            var name = UploadName.Split(trial.Step).Name;
+            var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
+            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
+            return file.With(
+                CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
+                rehearsal.Warnings.Select(warning => StepPacker.SplitField(warning, field))
+            );
+        }
+        catch (StepException e) when (gpu is not null && e.Fault is StepFault.Shortage or StepFault.Device)
+        {
+            // A training may be using the GPU's memory. That says nothing about the step.
+            return file.With(
+                [],
+                [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]
+            );
+        }
+        catch (StepException e)
+        {
+            // The message of a crash has the last lines already.
+            printed.Where(_ => e.Fault != StepFault.Crash).ToList().ForEach(terminal.WriteRemark);
+            return file.With([StepPacker.SplitField(e.Message, field)], []);
+        }
+        catch (TrainingConfigException e)
+        {
+            return file.With(e.Message.Split('\n').Select(line => StepPacker.SplitField(line.TrimEnd('.'), field)), []);
+        }
+        catch (DatasetException)
+        {
+            return file.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
+        }
+
+        void Keep(string line)
+        {
+            printed.Enqueue(line);
+            _ = printed.Count > ShownLines && printed.TryDequeue(out _);
+        }
+    }
+
+    private Rehearsal Rehearse(TrialSpec trial, StepHost host)
+    {
+        var config = Parse(trial);
+        var rows = OpenRows(config, trial);
+        var heldOut = rows is null ? null : FindHeldOut(config);
+        string?[] inputs =
+        [
+            TrialHash.CanonicalText(trial),
+            rows?.Sha256,
+            heldOut?.Sha256,
+            host.HardwareClass,
+            ChildEnvironment.Python,
+            $"{typeof(PythonReplica).Module.ModuleVersionId}",
+        ];
+        var key = $"step {string.Join('\n', inputs)}";
+        if (!IsThorough && CheckCache.Read<Rehearsal>(key) is { } earlier)
+        {
+            return earlier;
+        }
+
+        using var replica = new PythonReplica(config, rows, host with { Kill = cancel }, cancel);
+        var (probe, warning) = replica.CheckSamples(heldOut, cancel);
+        var warnings = replica.Warnings.Append(warning).OfType<string>();
+        var rehearsal = new Rehearsal(replica.Summary, [.. warnings], [.. probe.ListMetrics(), .. replica.LossNames]);
+        CheckCache.Write(key, rehearsal);
+        return rehearsal;
+    }
+
+    private static Dataset? FindHeldOut(TrainingConfig config)
+    {
+        try
+        {
+            return DatasetCatalog.Open(config, Split.Test, DataRoot);
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            return null;
+        }
+        catch (DatasetException e)
+        {
+            throw new TrainingConfigException(
+                $"trial.dataset.path: the held-out rows can't be used: {e.Message.ReplaceLineEndings(" ")}"
+            );
+        }
+    }
+
+    /// <param name="Metrics">The names by which a sweep can rank the step's trials.</param>
+    private sealed record Rehearsal(
+        IReadOnlyList<string> Summary,
+        IReadOnlyList<string> Warnings,
+        IReadOnlyList<string> Metrics
+    );
+}
