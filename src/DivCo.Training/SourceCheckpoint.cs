@@ -64,7 +64,7 @@ public sealed class SourceCheckpoint
     {
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        using var task = TaskCatalog.CreateAny(_config.WithoutTraining(), _dataset!, ComputeDevice.Cpu);
+        using var task = TaskCatalog.CreateBlank(_config.WithoutTraining(), _dataset!, ComputeDevice.Cpu);
         return Describe(ListTensors(task));
     }
 
@@ -75,7 +75,7 @@ public sealed class SourceCheckpoint
         var description = Describe(ListTensors(state.Task));
         Copy(Read(CheckpointReader.WeightsFile), state.Weights);
         Copy(Read(CheckpointReader.OptimizerFile), state.Moments);
-        state.SetProgress((long)_manifest.Step * state.Task.UpdatesPerStep, new Dictionary<string, double>());
+        state.SetProgress((long)_manifest.Step * state.Task.Updates.Count, new Dictionary<string, double>());
         return description;
     }
 
@@ -90,8 +90,12 @@ public sealed class SourceCheckpoint
         return description;
     }
 
-    private static List<TensorShape> ListTensors(TrainingTask task) =>
-        [.. task.State.SelectMany(tensors => tensors.Layout.Tensors).Select(one => new TensorShape(one.Name, one.Shape))];
+    private static List<TensorShape> ListTensors(GanTask task) =>
+        [
+            .. task
+                .State.SelectMany(tensors => tensors.Layout.Tensors)
+                .Select(one => new TensorShape(one.Name, one.Shape)),
+        ];
 
     private Dictionary<string, TensorRecord> Read(string file) =>
         CheckpointReader.ReadTensors(_folder, file, _manifest).ToDictionary(tensor => tensor.Name);

@@ -44,7 +44,7 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
             wantsStop |= communicator.Rank == 0 && stopRequested();
             if (graph is null)
             {
-                LaunchUpdate(state.Remaining.First(), hooks);
+                LaunchUpdate(state.Next, hooks);
             }
             else
             {
@@ -57,7 +57,7 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
         void Communicate(Exchange exchange)
         {
             // The ranks wait for each other here anyway. And if one is lost, the step isn't complete yet.
-            if (state.Remaining.Count() == 1)
+            if (state.Next == state.Task.Updates.Count - 1)
             {
                 agreed ??= RankExchange.ShareStop(communicator, state.Updates, wantsStop);
             }
@@ -87,7 +87,7 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
 
     private void LaunchStep(StepHooks hooks)
     {
-        foreach (var index in state.Task.ListDue(state.Task.Inputs.Step))
+        for (var index = 0; index < state.Task.Updates.Count; index++)
         {
             LaunchUpdate(index, hooks);
         }

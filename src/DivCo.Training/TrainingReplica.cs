@@ -30,7 +30,7 @@ public sealed class TrainingReplica : Replica
         Device = device.WithPrecision(config.Precision);
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        _state = new TrainingState(TaskCatalog.CreateAny(config, dataset, Device), config.Optimizer);
+        _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device), config.Optimizer);
     }
 
     public override Dataset Dataset { get; }
@@ -57,7 +57,7 @@ public sealed class TrainingReplica : Replica
 
     internal override IReadOnlyDictionary<string, double> Losses => _state.Losses;
 
-    private protected override int UpdatesPerStep => _state.Task.UpdatesPerStep;
+    private protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
     private protected override long TensorBytes => _state.Canonical.Bytes;
 
@@ -94,7 +94,7 @@ public sealed class TrainingReplica : Replica
         _outlines ??= NetworkOutline.CreateAll(Config);
 
     internal override ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel) =>
-        new GanSamples(run, (GanTask)_state.Task, heldOut, cancel);
+        new GanSamples(run, _state.Task, heldOut, cancel);
 
     /// <exception cref="EvaluationException">A setting is out of range, or a file doesn't contain the expected weights.</exception>
     internal override ShardedEvaluation? OpenEvaluation(TrainingRun run, CheckpointResults? results)

@@ -18,7 +18,7 @@ internal sealed class TrainingState : IDisposable
     private static readonly Scalar _rest = 0.9.ToScalar();
 
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
-    private readonly OptimizerCall[] _calls;
+    private readonly OptimizerConfig _config;
     private readonly RunningAverage _average;
     private readonly List<(int Update, UpdateLosses Losses)> _pending = [];
     private readonly Dictionary<(int Update, bool HasContrast), Tensor> _lossValues = [];
@@ -28,22 +28,21 @@ internal sealed class TrainingState : IDisposable
     /// <summary>The part of the state that isn't in tensors, at the time of the backup. Null if there is no backup.</summary>
     private Progress? _backedUp;
 
-    /// <param name="config">The optimizer of all tensors for which the task has none.</param>
-    public TrainingState(TrainingTask task, OptimizerConfig config)
+    public TrainingState(GanTask task, OptimizerConfig config)
     {
         Task = task;
         foreach (var tensors in task.Updates.SelectMany(update => update.Trained).Distinct())
         {
-            _optimizers.Add(tensors, new Adam(task.FindOptimizer(tensors) ?? config, tensors));
+            _optimizers.Add(tensors, new Adam(config, tensors));
         }
 
-        _calls = OptimizerCall.List(task, config);
-        _average = new RunningAverage(task.Generating, tensors => (task.FindOptimizer(tensors) ?? config).Average);
+        _config = config;
+        _average = new RunningAverage(task.Generating, config.Average);
         Canonical = new CanonicalState(new CanonicalFile(Weights), new CanonicalFile(Moments));
         _backup = new StepBackup(task.Device);
     }
 
-    public TrainingTask Task { get; }
+    public GanTask Task { get; }
 
     /// <summary>
     /// All tensors from which images and losses are computed, and the running averages of the tensors that generate images. Each group has the suffix
@@ -93,13 +92,10 @@ internal sealed class TrainingState : IDisposable
     public long Updates { get; private set; }
 
     /// <summary>Number of completed steps.</summary>
-    public int Step => (int)(Updates / Task.UpdatesPerStep);
-
-    /// <summary>Positions of the updates that the current step still has to run.</summary>
-    public IEnumerable<int> Remaining => Task.ListDue(Step).Where(index => index >= Next);
+    public int Step => (int)(Updates / Task.Updates.Count);
 
     /// <summary>Position of the next update within its step. 0 between two steps.</summary>
-    public int Next => (int)(Updates % Task.UpdatesPerStep);
+    public int Next => (int)(Updates % Task.Updates.Count);
 
     /// <summary>
     /// Applies the result of an update to the tensors, with the learning rate of the step that the task has begun. It only launches kernels, which
@@ -116,11 +112,6 @@ internal sealed class TrainingState : IDisposable
         foreach (var ((tensors, _), mean) in update.RunningStatistics.Zip(sum.NormStatistics))
         {
             UpdateStatistics(tensors, mean);
-        }
-
-        if (sum.Changes is { } changes)
-        {
-            update.Finish(changes);
         }
 
         var key = (index, sum.Losses.HasContrast);
@@ -148,11 +139,10 @@ internal sealed class TrainingState : IDisposable
             );
         }
 
-        var index = Remaining.First();
+        var index = Next;
         _pending.RemoveAll(pending => pending.Update == index && pending.Losses.HasContrast == losses.HasContrast);
         _pending.Add((index, losses));
-        var following = Remaining.Skip(1).FirstOrDefault(Task.UpdatesPerStep);
-        Updates += following - Next;
+        Updates++;
         if (Next == 0)
         {
             _average.Add(Step);
@@ -167,13 +157,7 @@ internal sealed class TrainingState : IDisposable
         var moments = trained.SelectMany(tensors => _optimizers[tensors].Moments).Select(group => group.Tensors);
         var statistics = early.SelectMany(update => update.RunningStatistics).Select(running => running.Tensors);
         var losses = _lossValues.Where(values => values.Key.Update < early.Count).Select(values => values.Value);
-        var changed = early.SelectMany(update => update.Changed);
-        var buffers = trained
-            .Concat(moments)
-            .Concat(statistics)
-            .Concat(changed)
-            .Distinct()
-            .Select(tensors => tensors.Buffer);
+        var buffers = trained.Concat(moments).Concat(statistics).Distinct().Select(tensors => tensors.Buffer);
 
         _backedUp = null;
         if (_backup.TrySave([.. buffers, .. losses]))
@@ -270,25 +254,36 @@ internal sealed class TrainingState : IDisposable
 
     private void Train(int index, Tensor gradient)
     {
-        // Clipping needs memory, so it must be complete before any weight changes.
-        var calls = Array.FindAll(_calls, call => call.Update == index);
-        var clipped = Task.Device.ComputeExactly(() => Array.ConvertAll(calls, call => call.Clip(gradient)));
+        var update = Task.Updates[index];
+        var clipped = Task.Device.ComputeExactly(() => GradientClipping.Apply(gradient, update.ClipNorm));
         var numbers = Task.Inputs.GetOrCreate(nameof(Adam), NumbersOf)[0];
-        var offset = _calls.TakeWhile(call => call.Update < index).Sum(call => call.NumberCount);
-        foreach (var (call, part) in calls.Zip(clipped))
-        {
-            Adam.Step(
-                [.. call.Trained.Select(tensors => _optimizers[tensors])],
-                part,
-                numbers.narrow(0, offset, call.NumberCount)
-            );
-            offset += call.NumberCount;
-        }
+        var offset = Task.Updates.Take(index).Sum(earlier => 1 + earlier.Trained.Count);
+        Adam.Step(
+            [.. update.Trained.Select(tensors => _optimizers[tensors])],
+            clipped,
+            numbers.narrow(0, offset, 1 + update.Trained.Count)
+        );
     }
 
     /// <summary>Returns the learning rates and update counts that Adam needs for all updates of a step, in host memory.</summary>
-    private Tensor[] NumbersOf(int step) =>
-        [Adam.CreateNumbers(Task.Device, [.. _calls.SelectMany(call => call.ListNumbers(step))])];
+    private Tensor[] NumbersOf(int step)
+    {
+        List<double> numbers = [];
+        foreach (var (index, update) in Task.Updates.Index())
+        {
+            numbers.Add(_config.LearningRate * (update.LearningRateScale * _config.Schedule.Factor(step)));
+            numbers.AddRange(update.Trained.Select(tensors => (double)CountUpdates(tensors, step, index)));
+        }
+
+        return [Adam.CreateNumbers(Task.Device, [.. numbers])];
+    }
+
+    /// <summary>Returns the number of updates that have trained some tensors, up to and including an update of a step.</summary>
+    private long CountUpdates(FlatTensors tensors, int step, int index)
+    {
+        var perStep = Task.Updates.Count(update => update.Trained.Contains(tensors));
+        return ((long)step * perStep) + Task.Updates.Take(index + 1).Count(update => update.Trained.Contains(tensors));
+    }
 
     /// <param name="Pending">The losses that were still on the device.</param>
     private sealed record Progress(

@@ -119,7 +119,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
 
         // The values are those of the averaged weights in memory, computed here without any file.
         using var replica = folder.Replica(config, expected[0].Name);
-        var task = (GanTask)replica.State.Task;
+        var task = replica.State.Task;
         var images = FixedSamples.Generate(
             task,
             replica.State.Generating,

@@ -27,7 +27,7 @@ internal sealed class ElasticTrial : IDisposable
     public TrainingReplica[] Replicas { get; }
 
     /// <summary>Number of updates in the whole trial.</summary>
-    public int Updates => Replicas[0].State.Task.UpdatesPerStep * _config.Steps;
+    public int Updates => Replicas[0].State.Task.Updates.Count * _config.Steps;
 
     /// <summary>State hashes of the undisturbed run, by number of updates.</summary>
     public IReadOnlyDictionary<long, string> Hashes { get; }

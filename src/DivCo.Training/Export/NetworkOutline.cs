@@ -3,7 +3,6 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Tasks.OwnStep;
 
 namespace DivCo.Training.Export;
 
@@ -17,8 +16,6 @@ internal static class NetworkOutline
     public static IReadOnlyDictionary<string, ReadOnlyMemory<byte>> CreateAll(TrainingConfig config) =>
         config
             .Model.Exported.Select(network => network.File)
-            .Append(config.Step?.File)
-            .OfType<string>()
             .Distinct()
             .Select(Read)
             .DistinctBy(outline => outline.Name)
@@ -41,11 +38,6 @@ internal static class NetworkOutline
     {
         using var file = StoredFile.OpenRead(path);
         var sha256 = StoredFile.ComputeHash(file, path);
-        if (StepFile.IsStep(path))
-        {
-            return (CheckpointFolder.NetworkFile(sha256), StepFile.Read(path).CreateOutline());
-        }
-
         var parameters = ExportedArchive.Read(path).ParameterFiles;
         var zeros = new byte[1 << 16];
         using var source = new ZipArchive(file);

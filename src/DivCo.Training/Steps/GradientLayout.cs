@@ -7,7 +7,7 @@ namespace DivCo.Training.Steps;
 
 /// <summary>
 /// The layout of the tensor that is summed over shards. It starts with the gradient, in the layout of the trained tensors, one network after the
-/// other. Then come the batch norm statistics of each network call that updates running statistics. The shards' other changes of the state follow.
+/// other. Then come the batch norm statistics of each network call that updates running statistics.
 /// If the update has a contrastive term, its value comes last, to be reported as a metric.
 /// </summary>
 internal sealed class GradientLayout
@@ -33,9 +33,7 @@ internal sealed class GradientLayout
         ];
         GradientLength = update.Trained.Sum(tensors => tensors.Layout.Length);
         _termOffset =
-            GradientLength
-            + update.RunningStatistics.Sum(running => running.Calls * running.Tensors.Layout.Length)
-            + update.ChangesLength;
+            GradientLength + update.RunningStatistics.Sum(running => running.Calls * running.Tensors.Layout.Length);
     }
 
     public int Length => _termOffset + (_update.HasSliceTerm ? 1 : 0);
@@ -117,9 +115,6 @@ internal sealed class GradientLayout
 
         return means;
     }
-
-    /// <summary>Returns the part of a tensor of this layout in which the <see cref="ShardOutput.Changes"/> are added.</summary>
-    public Tensor Changes(Tensor sum) => sum.narrow(0, _termOffset - _update.ChangesLength, _update.ChangesLength);
 
     /// <summary>Returns the contrastive term, added up over all slices of the batch, [1]. Null if the update has none.</summary>
     public Tensor? Term(Tensor sum) => _update.HasSliceTerm ? sum.narrow(0, _termOffset, 1) : null;

@@ -8,7 +8,7 @@ namespace DivCo.Training.Steps;
 /// Runs the backward passes of shards. A backward pass starts from the gradient of the loss with respect to the shard's outputs, and adds what the
 /// shard contributes to the update's sums.
 /// </summary>
-internal sealed class ShardBackward(TrainingTask task, GanUpdate update, GradientLayout layout)
+internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayout layout)
 {
     /// <summary>Returns the contrastive term of one slice of the batch, and its gradient with respect to the slice's feature vectors.</summary>
     /// <param name="rows">The feature vectors of all shards of the slice.</param>
@@ -39,11 +39,6 @@ internal sealed class ShardBackward(TrainingTask task, GanUpdate update, Gradien
         {
             using var arithmetic = task.Device.Backward();
             layout.AddGradient(sum, outputs, gradients);
-        }
-
-        foreach (var (offset, values) in output.Changes)
-        {
-            layout.Changes(sum).narrow(0, offset, values.NumberOfElements).add_(values, Layers.One);
         }
 
         layout.AddStatistics(

@@ -9,7 +9,7 @@ namespace DivCo.Training.Steps;
 /// forward pass right before the backward pass. This doesn't change the weights, because a repeated forward pass gives the same bits.
 /// </summary>
 /// <param name="recompute">True to repeat each shard's forward pass for its backward pass, so that only one graph exists at a time.</param>
-internal sealed class ShardForwards(TrainingTask task, GanUpdate update, bool recompute)
+internal sealed class ShardForwards(GanTask task, GanUpdate update, bool recompute)
 {
     /// <summary>Runs the forward pass of a shard in the trial's precision, and keeps its autograd graph. Feature vectors are always float32.</summary>
     private ShardOutput Forward(int shard)

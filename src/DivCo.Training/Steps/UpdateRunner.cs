@@ -14,7 +14,7 @@ namespace DivCo.Training.Steps;
 /// </summary>
 internal sealed class UpdateRunner : IDisposable
 {
-    private readonly TrainingTask _task;
+    private readonly GanTask _task;
     private readonly ShardGrid _grid;
     private readonly int[] _own;
     private readonly bool _recomputes;
@@ -23,7 +23,7 @@ internal sealed class UpdateRunner : IDisposable
     private readonly RankExchange _ranks;
     private readonly Overlap _overlap = new();
 
-    public UpdateRunner(TrainingTask task, Communicator communicator, ActivationMemory memory)
+    public UpdateRunner(GanTask task, Communicator communicator, ActivationMemory memory)
     {
         _task = task;
         _grid = task.Grid;
@@ -54,9 +54,7 @@ internal sealed class UpdateRunner : IDisposable
         List<Exchange> postponed = [];
         var sendStatistics = isIdle && _task.Device.IsCpu ? postponed.Add : exchange;
         _gradient.Begin(layout.Length);
-        var (statistics, global) = update.IsAdditive
-            ? (RunShardsInTurn(update, exchange), null)
-            : RunShardsTogether(update, sendStatistics, exchange);
+        var (statistics, global) = RunShards(update, sendStatistics, exchange);
 
         var sum = _ranks.IsAlone ? _gradient.Root(_grid.Count) : _gradient.ReserveTotal();
         if (!_ranks.IsAlone)
@@ -73,10 +71,7 @@ internal sealed class UpdateRunner : IDisposable
             sum.narrow(0, 0, layout.GradientLength).MoveToOuterDisposeScope(),
             [.. layout.MeanNormStatistics(sum, contributors).Select(mean => mean.MoveToOuterDisposeScope())],
             losses
-        )
-        {
-            Changes = update.Changed.Any() ? layout.Changes(sum).MoveToOuterDisposeScope() : null,
-        };
+        );
     }
 
     public void Dispose()
@@ -87,7 +82,7 @@ internal sealed class UpdateRunner : IDisposable
 
     /// <summary>Runs the forward passes of this rank's shards, exchanges their outputs, and then adds up the shards' gradients.</summary>
     /// <returns>The statistics of all shards, and the loss terms. The terms are null if no shard of this rank is part of the update.</returns>
-    private (Tensor Statistics, LossGradient? Global) RunShardsTogether(
+    private (Tensor Statistics, LossGradient? Global) RunShards(
         GanUpdate update,
         Action<Exchange> sendStatistics,
         Action<Exchange> exchange
@@ -115,27 +110,6 @@ internal sealed class UpdateRunner : IDisposable
             backward.Run(shard, forwards.WithGraph(shard, outputs[shard]), global!, slice, buffer);
             forwards.Release(shard);
         }
-    }
-
-    /// <summary>Adds up the gradients of an additive update. Only one shard's activations exist at a time.</summary>
-    /// <returns>The statistics of all shards.</returns>
-    private Tensor RunShardsInTurn(GanUpdate update, Action<Exchange> exchange)
-    {
-        var forwards = new ShardForwards(_task, update, recompute: false);
-        var backward = new ShardBackward(_task, update, _layouts[update]);
-
-        // The gradient of a sum doesn't depend on its values.
-        var global = LossGradient.Compute(_task.Device.Zeros([update.StatisticsLength], float64), update.GlobalTerms);
-        Dictionary<int, ShardOutput> outputs = [];
-        foreach (var shard in _own)
-        {
-            using var graph = NewDisposeScope();
-            var output = forwards.Compute(shard);
-            _gradient.Add(shard, buffer => backward.Run(shard, output, global, slice: null, buffer));
-            outputs[shard] = new ShardOutput(output.Statistics!.detach().MoveToOuterDisposeScope(), null, []);
-        }
-
-        return SumStatistics(update, outputs, exchange);
     }
 
     /// <summary>Returns the tensor that has the sums over all shards after the exchange, float64.</summary>

@@ -9,8 +9,4 @@ namespace DivCo.Training.Steps;
 /// <param name="Gradient">The gradient of the whole loss. It has the layout of the trained tensors' buffers, one after the other.</param>
 /// <param name="NormStatistics">Batch norm statistics, averaged over calls and shards: one tensor for each of the update's running statistics.</param>
 /// <param name="Losses">The whole loss and its terms.</param>
-internal sealed record UpdateSum(Tensor Gradient, IReadOnlyList<Tensor> NormStatistics, UpdateLosses Losses)
-{
-    /// <summary>The argument of <see cref="Tasks.GanUpdate.Finish"/>. Null if the update changes nothing there.</summary>
-    public Tensor? Changes { get; init; }
-}
+internal sealed record UpdateSum(Tensor Gradient, IReadOnlyList<Tensor> NormStatistics, UpdateLosses Losses);

@@ -1,3 +1,4 @@
+using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
@@ -8,24 +9,56 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tasks;
 
 /// <summary>
-/// Base class of the tasks that run DivCo's step. They generate images for given conditions, such as class labels. This class draws the shards'
-/// latents and other random numbers.
+/// Base class of the tasks that run DivCo's step. They generate images for given conditions, such as class labels. A task defines its networks and
+/// the updates of a step. This class owns their tensors, divides a batch into shards, and draws the shards' latents and other random numbers.
 /// </summary>
-internal abstract class GanTask : TrainingTask
+internal abstract class GanTask : IDisposable
 {
     /// <summary>The largest number of rows in a sample picture.</summary>
     public const int LargestPicture = 10;
 
     private static readonly Scalar _darkest = (-1).ToScalar();
 
-    /// <inheritdoc/>
+    private readonly List<FlatTensors> _state = [];
+    private readonly List<IDisposable> _owned = [];
+    private readonly Dictionary<(int? Shard, object Name), IDisposable> _cached = [];
+
+    /// <param name="device">Device that holds all tensors of the task.</param>
+    /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
     protected GanTask(TrainingConfig config, Dataset dataset, ComputeDevice device, ScalarType? type = null)
-        : base(config, dataset, device, type)
     {
+        Config = config;
+        Dataset = dataset;
+        Device = device;
+        Type = type ?? float32;
+        Grid = new ShardGrid(config.DataShards, config.NegativeShards);
+        Inputs = Own(new InputFeed(device));
         Terms = Own(new DiversityTerms(config));
         Adversarial = new AdversarialLoss(config.Adversarial);
         Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, Terms.SecondCode);
     }
+
+    public TrainingConfig Config { get; }
+
+    public Dataset Dataset { get; }
+
+    public ComputeDevice Device { get; }
+
+    public ScalarType Type { get; }
+
+    public ShardGrid Grid { get; }
+
+    /// <summary>Images, labels and noise for the shards of a step.</summary>
+    public InputFeed Inputs { get; }
+
+    /// <summary>The updates of a step, in the order in which they run.</summary>
+    public IReadOnlyList<GanUpdate> Updates { get; protected init; } = [];
+
+    /// <summary>All tensors that the task's results depend on: trained parameters, running statistics, and weights that are never trained.</summary>
+    public IReadOnlyList<FlatTensors> State => _state;
+
+    /// <summary>The tensors of <see cref="State"/> that are needed to generate images. Training can keep a running average of them.</summary>
+    public IReadOnlyList<FlatTensors> Generating { get; protected init; } = [];
 
     public DiversityTerms Terms { get; }
 
@@ -60,7 +93,68 @@ internal abstract class GanTask : TrainingTask
     /// <summary>The heights and widths of inputs that suit the generator. Null if it only takes the size of the training.</summary>
     public virtual (int Least, int Multiple)? InputSides => null;
 
-    public override int KindOf(int step) => Latents.ContrastedAt(step);
+    /// <summary>Adds tensors to <see cref="State"/>, with all elements zero. Only for the constructors of a task and its networks.</summary>
+    public FlatTensors Allocate(TensorLayout layout)
+    {
+        _state.Add(Own(new FlatTensors(layout, Device, Type)));
+        return _state[^1];
+    }
+
+    /// <inheritdoc cref="Allocate"/>
+    /// <returns>Null if there is no layout, or if it's empty.</returns>
+    public FlatTensors? AllocateIfAny(TensorLayout? layout) => layout is { Length: > 0 } ? Allocate(layout) : null;
+
+    /// <summary>Returns an object, and disposes it with the task.</summary>
+    public T Own<T>(T owned)
+        where T : IDisposable
+    {
+        _owned.Add(owned);
+        return owned;
+    }
+
+    /// <summary>
+    /// Starts a step: the other methods now use the images and latents of this step. Discards everything cached in the previous step.
+    /// </summary>
+    public void Begin(int step)
+    {
+        Discard(_ => true);
+        Inputs.Begin(step);
+    }
+
+    /// <summary>
+    /// Returns a number that is the same for steps that launch the same kernels with the same arguments, so that they can share a CUDA graph.
+    /// Everything else that depends on the step must come from <see cref="Inputs"/>, as a tensor.
+    /// </summary>
+    public int KindOf(int step) => Latents.ContrastedAt(step);
+
+    /// <summary>
+    /// Returns a function that does part of a later update's work for a shard in advance, and caches the result. The function can run while the ranks
+    /// still exchange the gradients of the current update, because the result doesn't depend on the current update. Null if there is nothing to do in
+    /// advance.
+    /// </summary>
+    public virtual Action? Preparation(int shard) => null;
+
+    /// <summary>Returns a value that several updates of a step share. The first call in a step creates it.</summary>
+    /// <param name="shard">The shard whose <see cref="Release"/> discards the value. Null to keep it until the next step.</param>
+    public T Cache<T>(int? shard, object name, Func<T> create)
+        where T : IDisposable
+    {
+        if (!_cached.TryGetValue((shard, name), out var value))
+        {
+            value = _cached[(shard, name)] = create();
+        }
+
+        return (T)value;
+    }
+
+    /// <summary>Discards the values that are cached for a shard between updates. They are computed again on demand.</summary>
+    public void Release(int shard) => Discard(owner => owner == shard);
+
+    public void Dispose()
+    {
+        Discard(_ => true);
+        _owned.ForEach(owned => owned.Dispose());
+    }
 
     /// <summary>Returns the order of a shard's latents in this step.</summary>
     public LatentRows RowsOf(int shard) => Latents.RowsAt(Inputs.Step, shard);
@@ -112,7 +206,7 @@ internal abstract class GanTask : TrainingTask
         Inputs.GetOrCreate(name, step => [fill(step)])[0].to(Type);
 
     /// <summary>Returns the dropout masks and the noise for one call of an exported network by a shard, one tensor for each layer.</summary>
-    /// <param name="name">Identifies the call among the step's <see cref="TrainingTask.Inputs"/>.</param>
+    /// <param name="name">Identifies the call among the step's <see cref="Inputs"/>.</param>
     /// <param name="time">Converts a step to the number of the call's batch since the start of the trial.</param>
     /// <returns>Null if there are no layers.</returns>
     public Tensor[]? DrawMasks(
@@ -147,7 +241,7 @@ internal abstract class GanTask : TrainingTask
     /// images take several calls. If latents have no elements, all images are equal, so only one is generated.
     /// </summary>
     /// <param name="state">
-    /// <see cref="TrainingTask.State"/>, or a copy of it with the same layouts. The method reads no other tensors, so a copy can be evaluated while training
+    /// <see cref="State"/>, or a copy of it with the same layouts. The method reads no other tensors, so a copy can be evaluated while training
     /// continues.
     /// </param>
     /// <param name="latents">[latents, latent dim], in host memory.</param>
@@ -202,7 +296,7 @@ internal abstract class GanTask : TrainingTask
         Tensor input
     );
 
-    /// <summary>Returns the tensors of a layout, in <see cref="TrainingTask.State"/> or a copy of it. Null if the layout is empty.</summary>
+    /// <summary>Returns the tensors of a layout, in <see cref="State"/> or a copy of it. Null if the layout is empty.</summary>
     protected static FlatTensors? Find(IReadOnlyList<FlatTensors> state, TensorLayout layout) =>
         state.SingleOrDefault(tensors => tensors.Layout == layout);
 
@@ -215,6 +309,15 @@ internal abstract class GanTask : TrainingTask
     {
         using var scope = NewDisposeScope();
         return CallGenerator(state, condition, latents, input).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
+    }
+
+    private void Discard(Func<int?, bool> isOfShard)
+    {
+        foreach (var (key, value) in _cached.Where(entry => isOfShard(entry.Key.Shard)).ToArray())
+        {
+            _cached.Remove(key);
+            value.Dispose();
+        }
     }
 
     private Tensor UploadCondition(int condition)

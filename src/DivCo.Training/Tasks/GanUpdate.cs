@@ -31,24 +31,6 @@ internal abstract class GanUpdate
     /// <summary>The largest allowed L2 norm of the whole gradient. A longer gradient is scaled down to it. Null if there is no limit.</summary>
     public virtual double? ClipNorm => null;
 
-    /// <summary>The update runs in the first step, and then once in this many steps.</summary>
-    public virtual int Every => 1;
-
-    /// <summary>True if the loss is a sum of the shards' own losses. A shard's backward pass then doesn't wait for the other shards.</summary>
-    public virtual bool IsAdditive => false;
-
-    /// <summary>Number of elements of the vector in which the <see cref="ShardOutput.Changes"/> of all shards are added.</summary>
-    public virtual int ChangesLength => 0;
-
-    /// <summary>The tensors that <see cref="Finish"/> may change.</summary>
-    public virtual IEnumerable<FlatTensors> Changed => [];
-
-    public bool IsDue(int step) => step % Every == 0;
-
-    /// <summary>Changes the task's state after the optimizers have changed the weights. It runs on every rank, and only launches kernels.</summary>
-    /// <param name="changes">The sum of <see cref="ShardOutput.Changes"/> over all shards, [<see cref="ChangesLength"/>].</param>
-    public virtual void Finish(Tensor changes) { }
-
     /// <summary>Number of elements in <see cref="ShardOutput.Statistics"/>.</summary>
     public abstract int StatisticsLength { get; }
 

@@ -15,8 +15,4 @@ namespace DivCo.Training.Tasks;
 /// The means and variances that batch norm layers computed, with one entry for each call of a network. The networks are in the order of
 /// <see cref="GanUpdate.RunningStatistics"/>. Several calls of the same network follow one another.
 /// </param>
-internal sealed record ShardOutput(Tensor? Statistics, Tensor? Rows, IReadOnlyList<FlatTensors> NormStatistics)
-{
-    /// <summary>The shard's parts of the vector that <see cref="GanUpdate.Finish"/> gets, each a float32 vector with its position.</summary>
-    public IReadOnlyList<(int Offset, Tensor Values)> Changes { get; init; } = [];
-}
+internal sealed record ShardOutput(Tensor? Statistics, Tensor? Rows, IReadOnlyList<FlatTensors> NormStatistics);

@@ -1,7 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Alternating;
-using DivCo.Training.Tasks.OwnStep;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -19,10 +18,6 @@ internal static class TaskCatalog
         InitialWeights.Draw(task.State, config.Seed);
         return task;
     }
-
-    /// <summary>Like <see cref="CreateBlank"/>, for a trial that may have its own step.</summary>
-    public static TrainingTask CreateAny(TrainingConfig config, Dataset dataset, ComputeDevice device) =>
-        config.Step is null ? CreateBlank(config, dataset, device) : StepTask.Open(config, dataset, device);
 
     /// <summary>Creates a task whose tensors are all zero, for a caller that overwrites them.</summary>
     /// <inheritdoc cref="Create" path="/exception"/>

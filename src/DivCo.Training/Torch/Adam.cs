@@ -6,7 +6,7 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Torch;
 
 /// <summary>
-/// Adam (Kingma and Ba, 2015, algorithm 1) or AdamW for the parameters in one flat buffer. It calls libtorch's fused
+/// Adam (Kingma and Ba, 2015, algorithm 1) for the parameters in one flat buffer. It calls libtorch's fused
 /// kernel, which TorchSharp doesn't offer.
 /// </summary>
 internal sealed class Adam : IDisposable
@@ -53,7 +53,7 @@ internal sealed class Adam : IDisposable
         try
         {
             LibTorch.Call(
-                config.DecouplesDecay ? "aten::_fused_adamw_\0"u8 : "aten::_fused_adam_\0"u8,
+                "aten::_fused_adam_\0"u8,
                 "tensor_lr\0"u8,
                 LibTorch.List([.. optimizers.Select(adam => adam._parameters.Buffer)]),
                 LibTorch.List(gradient.split([.. optimizers.Select(adam => (long)adam._parameters.Layout.Length)])),

@@ -10,11 +10,11 @@ namespace DivCo.Training.Torch;
 /// the initial weights.
 /// </summary>
 /// <param name="sources">The weights, which continue to be trained.</param>
-/// <param name="decay">Returns the share of the average that is kept in each step, or 0 for no average. In the first steps, a smaller share is kept.</param>
-internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, Func<FlatTensors, double> decay) : IDisposable
+/// <param name="decay">The share of the average that is kept in each step, or 0 for no average. In the first steps, a smaller share is kept.</param>
+internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay) : IDisposable
 {
     private readonly OrderedDictionary<FlatTensors, FlatTensors> _averages = new(
-        sources.Where(source => decay(source) > 0).Select(source => KeyValuePair.Create(source, CopyOf(source)))
+        sources.Where(_ => decay > 0).Select(source => KeyValuePair.Create(source, CopyOf(source)))
     );
 
     public IReadOnlyList<FlatTensors> Tensors => _averages.Values;
@@ -29,7 +29,7 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, Func<Fl
         using var _ = no_grad();
         foreach (var (source, average) in _averages)
         {
-            var kept = OptimizerConfig.LimitDecay(decay(source), step);
+            var kept = OptimizerConfig.LimitDecay(decay, step);
             using var old = kept.ToScalar();
             using var share = (1 - kept).ToScalar();
             average.Buffer.mul_(old).add_(source.Buffer, share);

@@ -27,6 +27,4 @@ internal enum StreamPurpose : byte
     FakeDropout = 62,
     JudgementDropout = 63,
     EvaluationNoise = 64,
-    OwnStep = 80,
-    OwnSample = 81,
 }

@@ -189,7 +189,7 @@ internal sealed class ExportedArchive
     }
 
     /// <summary>Reads a part of an entry. Each enumeration opens the file again, and each piece overwrites the previous one.</summary>
-    internal static IEnumerable<ReadOnlyMemory<byte>> ReadPieces(
+    private static IEnumerable<ReadOnlyMemory<byte>> ReadPieces(
         Func<Stream> open,
         string name,
         long skipped,

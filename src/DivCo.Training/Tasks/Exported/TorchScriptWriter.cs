@@ -18,11 +18,6 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
     private const string DroppingAttention = "dropping_attention",
         R1Suffix = "_for_r1";
 
-    private const string Gradients = "autograd_gradients";
-
-    /// <summary>The nodes for a step's calls of <c>torch.autograd.grad</c>, <c>requires_grad_</c> and <c>torch.no_grad</c>. Each is a function's name.</summary>
-    private static readonly string[] _autograd = [Gradients, "autograd_watch", "torch.set_grad_enabled"];
-
     /// <summary>Assertions that the exporter adds to the graph. They compute nothing, so the TorchScript omits them.</summary>
     private static readonly string[] _assertions =
     [
@@ -38,9 +33,6 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
     private Graph _graph = whole;
     private int _draws;
     private bool _isInner;
-
-    /// <summary>True for a method of an own step. It has fixed shapes, and may have the nodes in <see cref="_autograd"/>.</summary>
-    private bool IsMethod { get; init; }
 
     /// <summary>
     /// Returns the TorchScript of two functions, one for training and one for evaluation. Both take the graph's inputs, in order, and return a list
@@ -58,14 +50,6 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
             new TorchScriptWriter(graph, training: true, isForGpus, isForR1).WriteFunction()
             + new TorchScriptWriter(graph, training: false, isForGpus, isForR1).WriteFunction();
         return Replacements.AddTo(text);
-    }
-
-    /// <summary>Like <see cref="Write"/>, for a method of an own step. It has only the function <see cref="Training"/>, which runs as it was recorded.</summary>
-    public static string WriteMethod(Graph graph, bool isForGpus)
-    {
-        var hasPenalty = graph.Nodes.Any(node => node.Target == Gradients);
-        var writer = new TorchScriptWriter(graph, training: true, isForGpus, hasPenalty) { IsMethod = true };
-        return Replacements.AddTo(writer.WriteFunction());
     }
 
     /// <summary>Returns true if the code returned by <see cref="Write"/> uses the input with this number.</summary>
@@ -139,15 +123,6 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
             return;
         }
 
-        if (IsMethod && _autograd.Contains(node.Target))
-        {
-            _body.Assign(
-                node,
-                $"{node.Target}({string.Join(", ", node.Inputs.Select(input => _body.Value(input.Arg)))})"
-            );
-            return;
-        }
-
         if (node.Target is "torch.sym_min" or "torch.sym_max")
         {
             _body.Assign(node, $"{node.Target[^3..]}({List(node.Inputs, input => _body.Value(input.Arg))})");
@@ -202,7 +177,7 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
             return;
         }
 
-        if (name == "squeeze" && node.Inputs.Count == 1 && !IsMethod)
+        if (name == "squeeze" && node.Inputs.Count == 1)
         {
             // With a single row, a plain squeeze would also remove the row axis.
             _body.Assign(
@@ -242,8 +217,7 @@ internal sealed partial class TorchScriptWriter(Graph whole, bool training, bool
     }
 
     /// <summary>Returns true if the floats of a call must get the type of its first argument, because bf16 can make them differ.</summary>
-    private bool NeedsOneType(string name) =>
-        name == "vdot" ? IsMethod : (isForGpus || IsMethod) && GpuOperators.NeedsOneType(name);
+    private bool NeedsOneType(string name) => isForGpus && GpuOperators.NeedsOneType(name);
 
     /// <summary>Returns the axes of a node's input that always have size 1, whatever the number of rows.</summary>
     private IEnumerable<long> SingleAxes(Node node) =>

@@ -556,19 +556,3 @@ def cumsum_on_gpu(input: Tensor, dim: int, dtype: Optional[int] = None) -> Tenso
     else:
         x = torch.cumsum(x, dim)
     return x
-
-
-def autograd_watch(x: Tensor) -> Tensor:
-    return x if x.requires_grad else torch.requires_grad_(x, True)
-
-
-def autograd_gradients(
-    outputs: List[Tensor], inputs: List[Tensor], weights: List[Optional[Tensor]], create_graph: bool
-) -> List[Tensor]:
-    gradients: List[Tensor] = []
-    for x, gradient in zip(inputs, torch.grad(outputs, inputs, weights, True, create_graph, True)):
-        if gradient is None:
-            gradients.append(torch.zeros_like(x))
-        else:
-            gradients.append(gradient)
-    return gradients

@@ -175,7 +175,7 @@ public sealed class KnownAnswersTests : IDisposable
         // The inputs that pictures show would all have their shape in the same position.
         var conditions = training is ImageDomains { CountA: var countA }
             ? [.. Enumerable.Range(0, 5), .. Enumerable.Range(countA, 5)]
-            : ((GanTask)replica.State.Task).PictureConditions;
+            : replica.State.Task.PictureConditions;
         using var judge = new GanJudge(training, test, TestContext.Current.CancellationToken);
         var figures = Groups(orders.Values.First()).SelectMany(group => group).ToDictionary(one => one, Judge);
         Assert.Equal(
