@@ -12,6 +12,9 @@ public static class States
     public static string DescribeState(this Trial trial) =>
         trial.CutShort ? CutShort : trial.State.ToString().ToLowerInvariant();
 
+    /// <summary>Returns the first line of a trial's reason. The traceback of a step may follow it.</summary>
+    public static string Headline(string reason) => reason.Split('\n', 2)[0];
+
     /// <summary>Returns true if the sweep or trial has ended. Stopped and failed ones can be resumed.</summary>
     public static bool HasEnded(this State state) => state is State.Stopped or State.Succeeded or State.Failed;
 

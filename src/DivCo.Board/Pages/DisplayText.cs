@@ -121,7 +121,9 @@ internal static class DisplayText
     public static string Note(Trial trial) =>
         string.Join(
             "; ",
-            new[] { trial.Inexact ? "inexact" : "", Reasons.WithoutDevice(Why(trial)) }.Where(part => part.Length > 0)
+            new[] { trial.Inexact ? "inexact" : "", Reasons.WithoutDevice(States.Headline(Why(trial))) }.Where(part =>
+                part.Length > 0
+            )
         );
 
     /// <summary>Returns why a trial waits, was paused or stopped, failed or collapsed. Empty if none of this happened.</summary>

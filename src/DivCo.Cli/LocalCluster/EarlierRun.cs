@@ -1,6 +1,7 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -48,8 +49,9 @@ internal static class EarlierRun
         var old = sweeps
             .Where(other => other.Spec.Name == sweep.Spec.Name && other.Status.Best.Length > 0)
             .Where(other =>
-                other.Spec.Trial.HasStep == sweep.Spec.Trial.HasStep && other.Spec.Trial.Task == sweep.Spec.Trial.Task
+                UploadName.Split(other.Spec.Trial.Step).Name == UploadName.Split(sweep.Spec.Trial.Step).Name
             )
+            .Where(other => other.Spec.Trial.Task == sweep.Spec.Trial.Task)
             .MaxBy(other => other.Status.SubmittedAt);
         if (old is null || sweep.Spec.Trial.HasStartFrom)
         {
@@ -69,7 +71,9 @@ internal static class EarlierRun
             from path in ParameterPath.In(before, now)
             where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)
             where !Equals(ParameterPath.Get(before, path), ParameterPath.Get(now, path))
-            select $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"
+            select path == StepFields.Path
+                ? "its step has other code, weights or data"
+                : $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"
         ).ToList();
         return changes.Count == 0
             ? null

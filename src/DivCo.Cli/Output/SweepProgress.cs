@@ -75,7 +75,7 @@ internal static class SweepEvents
                     previous is null && trial.Parameters.Count > 0 ? $" [{Display.FormatParameters(trial)}]" : "";
                 yield return new(
                     MessageKind.Progress,
-                    $"{trial.Id} {trial.DescribeState()}{drawn}{(trial.Reason.Length == 0 ? "" : $": {trial.Reason}")}"
+                    $"{trial.Id} {trial.DescribeState()}{drawn}{(trial.Reason.Length == 0 ? "" : $": {States.Headline(trial.Reason)}")}"
                 );
             }
 

@@ -35,7 +35,7 @@ internal static class SweepTables
             .Status.Trials.Select(trial => (Trial: trial, Text: Remark(trial, isNormal: IsTraining(trial))))
             .Where(remark => remark.Text.Length > 0)
             .OrderBy(remark => remark.Trial.State == State.Succeeded)
-            .Select(remark => (IRenderable)new Text($"{remark.Trial.Id}: {remark.Text}"))
+            .Select(remark => (IRenderable)new Text($"{remark.Trial.Id}: {States.Headline(remark.Text)}"))
             .Take(Math.Max(1, height / 6))
             .ToList();
         var room = Math.Max(3, height - LinesAround - reasons.Count);

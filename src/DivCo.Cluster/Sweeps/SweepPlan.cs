@@ -194,7 +194,7 @@ internal static class SweepPlan
         {
             state = SweepControl.Stop(
                 state,
-                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {state.Trials.Last(IsFailure).Reason}"
+                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {States.Headline(state.Trials.Last(IsFailure).Reason)}"
             );
         }
 
@@ -388,7 +388,7 @@ internal static class SweepPlan
             ? state with
             {
                 Phase = SweepPhase.Failed,
-                Reason = $"{progress}; last failure: {failed.Reason}",
+                Reason = $"{progress}; last failure: {States.Headline(failed.Reason)}",
             }
             : state with
             {

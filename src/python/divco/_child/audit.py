@@ -4,6 +4,7 @@ A rehearsal trains one step on one shard, and then undoes it. An audit rehearses
 child would be that has loaded the state. A checkpoint's proof is the result of a rehearsal too.
 """
 
+import collections
 import contextlib
 import dataclasses
 import functools
@@ -117,8 +118,14 @@ class Auditor:
             except (torch.OutOfMemoryError, MemoryError) as error:
                 raise LostStateError("the step ran out of memory while it undid a rehearsal") from error
 
-        with contextlib.redirect_stdout(_Muted()):
-            yield undo
+        muted = _Muted()
+        try:
+            with contextlib.redirect_stdout(muted):
+                yield undo
+        except Exception as error:
+            if not isinstance(error, StepError):  # no real step will follow, and the user may be debugging
+                print("".join(muted.last), end="")
+            raise
 
     def _run(
         self,
@@ -236,7 +243,11 @@ class Auditor:
 
 
 class _Muted(io.TextIOBase):
+    def __init__(self):
+        self.last: collections.deque[str] = collections.deque(maxlen=200)
+
     def write(self, text: str) -> int:
+        self.last.append(text)
         return len(text)
 
 
