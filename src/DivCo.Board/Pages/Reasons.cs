@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Board.Pages;
@@ -12,7 +13,7 @@ internal static partial class Reasons
     public static IReadOnlyList<(string Reason, IReadOnlyList<Trial> Trials)> Group(IEnumerable<Trial> trials) =>
         [
             .. trials
-                .Select(trial => (Trial: trial, Reason: WithoutDevice(DisplayText.Why(trial))))
+                .Select(trial => (Trial: trial, Reason: WithoutDevice(States.Headline(DisplayText.Why(trial)))))
                 .GroupBy(one => Number().Replace(one.Reason, "#"))
                 .Select(group =>
                     (group.First().Reason, Trials: (IReadOnlyList<Trial>)[.. group.Select(one => one.Trial)])
