@@ -8,6 +8,7 @@ namespace DivCo.Training.Config;
 /// <param name="defaults">The step's own values.</param>
 internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
 {
+    /// <summary>Returns the weights that the trial or the step sets, by term.</summary>
     [Setting(
         "weights.NAME",
         "Weight of a term that one of your step's updates returns.",
@@ -18,22 +19,10 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         MayChange = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    public double GetWeight(string term) => Get($"weights.{term}", 1.0);
-
-    /// <summary>Returns the weights that the trial or the step sets, by term.</summary>
     public Dictionary<string, double> ListWeights() =>
         ListGiven(trial, "weights").UnionBy(defaults.Weights, weight => weight.Key).ToDictionary();
 
-    /// <summary>Returns the values that a trial sets below weights or numbers, by name.</summary>
-    public static Dictionary<string, double> ListGiven(TrialSpec trial, string section) =>
-        (
-            from field in ParameterPath.In(trial)
-            let path = StepFields.Shorthands.GetValueOrDefault(field, field)
-            let value = path.StartsWith($"{section}.", StringComparison.Ordinal) ? ParameterPath.Get(trial, field) : null
-            where value is not null
-            select KeyValuePair.Create(path[(section.Length + 1)..], (double)value)
-        ).ToDictionary();
-
+    /// <summary>Returns the numbers that a trial sets, by name. The step has its own values for the others.</summary>
     [Setting(
         "numbers.NAME",
         "Value of a number that your step declares with divco.number.",
@@ -44,7 +33,7 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         MayChange = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    public double GetNumber(string name) => Get($"numbers.{name}", 0.0);
+    public static Dictionary<string, double> ListNumbers(TrialSpec trial) => ListGiven(trial, "numbers");
 
     [Setting(
         "optimizers.NAME.type",
@@ -122,7 +111,7 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         DefaultText = "the step's own, else 0",
         When = nameof(FieldConditions.OwnStep)
     )]
-    public OptimizerConfig GetOptimizer(string network, int start = 0)
+    public OptimizerConfig GetOptimizer(string network, int start)
     {
         var group = $"optimizers.{network}";
         var clip = Get($"{group}.clip", 0.0);
@@ -187,6 +176,16 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
             FinalFactor = Get($"{group}.final_factor", curve == DecayCurve.Exponential ? 0.01 : 0),
         };
     }
+
+    /// <summary>Returns the values that a trial sets below weights or numbers, by name.</summary>
+    private static Dictionary<string, double> ListGiven(TrialSpec trial, string section) =>
+        (
+            from field in ParameterPath.In(trial)
+            let path = StepFields.Shorthands.GetValueOrDefault(field, field)
+            let value = path.StartsWith($"{section}.", StringComparison.Ordinal) ? ParameterPath.Get(trial, field) : null
+            where value is not null
+            select KeyValuePair.Create(path[(section.Length + 1)..], (double)value)
+        ).ToDictionary();
 
     private T Get<T>(string path, T otherwise)
     {

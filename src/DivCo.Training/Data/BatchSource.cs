@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Data;
 
@@ -89,22 +88,6 @@ public abstract class BatchSource
         return buffers;
     }
 
-    /// <summary>
-    /// Returns a pure, thread-safe function from a step and a shard to host tensors [batch_size / shards.data, ...]. An epoch is one pass over the
-    /// longest stream. The rows of other streams are drawn with replacement.
-    /// </summary>
-    /// <exception cref="TrainingConfigException">The data set has fewer rows than one batch, or a shard's tensor is too large.</exception>
-    internal Func<int, int, Tensor[]> CreateSampler(TrainingConfig config)
-    {
-        var batches = CreateBatches(config);
-        var rows = config.BatchSize / config.DataShards;
-        return (step, shard) =>
-        {
-            var batch = batches(step);
-            return Read(rows, (position, row) => batch((shard * rows) + position, row));
-        };
-    }
-
     /// <summary>Copies the tensors of one stream into a row of a batch.</summary>
     /// <param name="draw">Null for the centre crop without mirroring.</param>
     private protected abstract void Copy(int stream, int index, RowDraw? draw, BatchRow row);
@@ -162,28 +145,6 @@ public abstract class BatchSource
 
         int DrawIndex(int step, int sample, int stream) =>
             (int)(others.Bits((uint)step, (uint)sample, (uint)stream, 0) % (ulong)_counts[stream]);
-    }
-
-    private Tensor[] Read(int rows, Action<int, BatchRow> copy)
-    {
-        using var scope = NewDisposeScope();
-        Tensor[] tensors = [.. Fields.Select(Allocate)];
-        for (var position = 0; position < rows; position++)
-        {
-            copy(position, new(field => FindBytes(field).Slice(position * Fields[field].Bytes, Fields[field].Bytes)));
-        }
-
-        return Array.ConvertAll(tensors, tensor => tensor.MoveToOuterDisposeScope());
-
-        Span<byte> FindBytes(int field) =>
-            Fields[field].IsInteger
-                ? MemoryMarshal.AsBytes(LibTorch.Elements<long>(tensors[field]))
-                : MemoryMarshal.AsBytes(LibTorch.Elements<float>(tensors[field]));
-
-        Tensor Allocate(TensorField field) =>
-            field.IsInteger
-                ? new HostTensor<long>([rows, .. field.Shape]).Tensor
-                : new HostTensor<float>([rows, .. field.Shape]).Tensor;
     }
 
     /// <summary>The address of the random numbers that crop and mirror a row.</summary>

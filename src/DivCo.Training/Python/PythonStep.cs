@@ -45,7 +45,7 @@ internal sealed class PythonStep : IDisposable
                     argument => argument.Key,
                     argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
                 ),
-                Numbers = StepSettings.ListGiven(config.Spec, "numbers"),
+                Numbers = StepSettings.ListNumbers(config.Spec),
                 config.Seed,
                 Shards = config.DataShards,
                 config.Precision,

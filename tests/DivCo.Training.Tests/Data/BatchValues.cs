@@ -1,7 +1,6 @@
 using System.Runtime.InteropServices;
 using DivCo.Training.Data;
 using DivCo.Training.Tests.Tasks.Paired;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Data;
 
@@ -16,14 +15,13 @@ internal static class BatchValues
         bool balance = false
     )
     {
-        using var scope = NewDisposeScope();
         var config = PairedTrials.Config(shards);
-        var sampler = source.CreateSampler(config with { Dataset = config.Dataset with { Balance = balance } });
+        var read = source.CreateReader(config with { Dataset = config.Dataset with { Balance = balance } });
         return
         [
             .. from step in Enumerable.Range(0, steps)
             from shard in Enumerable.Range(0, shards)
-            let batch = sampler(step, shard)
+            let batch = read(step, shard)
             from row in Enumerable.Range(0, config.BatchSize / shards)
             select ToValues(source, batch, row),
         ];
@@ -39,11 +37,11 @@ internal static class BatchValues
             ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(bytes).ToArray(), value => (double)value)
             : Array.ConvertAll(MemoryMarshal.Cast<byte, float>(bytes).ToArray(), value => (double)value);
 
-    private static Dictionary<string, double[]> ToValues(BatchSource source, Tensor[] batch, int row) =>
+    private static Dictionary<string, double[]> ToValues(BatchSource source, byte[][] batch, int row) =>
         source
             .Fields.Zip(batch)
             .ToDictionary(
                 one => one.First.Name,
-                one => one.Second[row].flatten().to_type(ScalarType.Float64).data<double>().ToArray()
+                one => ToNumbers(one.First, one.Second.AsSpan(row * one.First.Bytes, one.First.Bytes))
             );
 }
