@@ -18,7 +18,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Export;
-using DivCo.Training.Rules;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks;
 
 namespace DivCo.Training.Tests;
 

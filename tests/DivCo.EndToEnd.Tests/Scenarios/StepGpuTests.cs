@@ -1,4 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,4 +1,3 @@
-using DivCo.Training.Data;
 using DivCo.Training.Export;
 
 namespace DivCo.Training.Tests.Export;

@@ -7,7 +7,6 @@ using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;

@@ -5,7 +5,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
