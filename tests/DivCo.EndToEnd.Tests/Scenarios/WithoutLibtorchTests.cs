@@ -32,8 +32,8 @@ public sealed partial class WithoutLibtorchTests
         await AssertRefused("run", "sweep.yaml");
 
         string[] ports = ["--api-port=0", "--admin-port=0", "--exchange-port=0", "--silo-port=0", "--gateway-port=0"];
-        await Start(scenario, ["serve", "--devices", "cpu:1", .. ports]).WaitForLine("is up as");
-        await AssertRefused("submit", "sweep.yaml");
+        var line = await Start(scenario, ["serve", "--devices", "cpu:1", .. ports]).WaitForLine("is up as");
+        await AssertRefused("submit", "sweep.yaml", "--server", line.Split("API ")[1].Split(',')[0]);
 
         async Task AssertRefused(params string[] arguments)
         {
