@@ -14,6 +14,7 @@ import textwrap
 import unittest
 
 import divco
+from divco._identity import Identity
 
 PROJECT = {
     "train.py": """
@@ -210,6 +211,18 @@ class Files(InProject):
 
 
 class Notebooks(InProject):
+    def test_the_order_of_a_set_of_decorated_classes_does_not_count(self):
+        """StyleGAN2-ADA keeps such a set, and its order depends on addresses."""
+
+        def describe(*order):
+            bases = [type(name, (), {}) for name in "AB"]
+            places = type("Places", (type,), {"__hash__": lambda kind: order[bases.index(kind.__base__)]})
+            identity = Identity()
+            identity.add("classes", {places("Decorator", (base,), {}) for base in bases})
+            return identity.parts
+
+        self.assertEqual(describe(0, 1), describe(1, 0))
+
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}
         edits = {

@@ -195,6 +195,8 @@ class Identity:
     def _order(self, item: Any) -> str:
         if id(item) in self._seen:
             return self._seen[id(item)][0]
+        if isinstance(item, type):  # the classes that one decorator creates have the same qualified name
+            return " ".join(f"{base.__module__}.{base.__qualname__} {base.__name__}" for base in item.__mro__)
         return getattr(item, "__qualname__", None) or repr(item)
 
 
