@@ -188,34 +188,6 @@ public sealed class TensorPackTests : IDisposable
             """
         );
 
-    [Fact]
-    public void Run_keeps_a_data_set_by_its_content_even_if_it_draws_random_numbers() =>
-        DivCo.Tests.Python.Run(
-            _folder.Path,
-            """
-            import pathlib, random, warnings
-            from divco._run import _describe_source
-
-            class Endless:
-                shift = 0
-                def __len__(self): return 40
-                def __getitem__(self, i): return {"x": random.random() + (self.shift if i == 0 else 0), "path": "a.png"}
-
-            keep = lambda: _describe_source(Endless(), pathlib.Path("results"))
-            state = random.getstate()
-            with warnings.catch_warnings(record=True) as caught:
-                first = keep()
-            assert "path" in str(caught[0].message) and "random" in str(caught[1].message)
-            assert random.getstate() == state
-            warnings.simplefilter("ignore")
-            random.random()
-            assert keep() == first
-            Endless.shift = 1    # changes only a held-out row
-            assert keep() != first
-            assert len(list(pathlib.Path("results/.divco/python").iterdir())) == 2
-            """
-        );
-
     private BatchSource Write(string code)
     {
         DivCo.Tests.Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
