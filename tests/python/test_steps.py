@@ -92,9 +92,10 @@ class Settings(InFolder):
             weights, _ = step_peer.read_checkpoint("results", trial)
             torch.testing.assert_close(weights["G.bias"], step.G.bias - 2 * rate)
 
-    def test_all_unknown_names_are_refused_at_once(self):
-        settings = {"weights": {"adv": 1}, "tau": 1, "parameters": {"optimizers.H.lr": [0.1, 0.2]}}
-        self.refuse(FourUpdates, settings, "d_adv, g_adv", "tau is no number", "gamma", "optimizers.H.lr")
+    def test_unknown_names_are_refused(self):
+        settings = {"tau": 1, "parameters": {"optimizers.H.lr": [0.1, 0.2]}}
+        self.refuse(FourUpdates, settings, "trial.tau", "gamma", "optimizers.H.lr")
+        self.refuse(FourUpdates, {"weights": {"style": 1}}, "weights.style", "features")
         self.refuse(FourUpdates, {"r1": 1, "optimizer": {"schedule": "linear"}}, "r1", "optimizers.NAME")
 
     def test_the_rules_of_the_program_name_the_cause(self):
