@@ -29,16 +29,16 @@ public sealed partial class WithoutLibtorchTests
         var report = Start(scenario, "devices", "--here");
         Assert.Equal(0, await report.WaitForExit());
         Assert.Mentions(report.Output.Text, "install-torch");
-        await AssertRefused("run", "sweep.yaml");
+        await AssertRefused(2, "run", "sweep.yaml");
 
         string[] ports = ["--api-port=0", "--admin-port=0", "--exchange-port=0", "--silo-port=0", "--gateway-port=0"];
         var line = await Start(scenario, ["serve", "--devices", "cpu:1", .. ports]).WaitForLine("is up as");
-        await AssertRefused("submit", "sweep.yaml", "--server", line.Split("API ")[1].Split(',')[0]);
+        await AssertRefused(1, "submit", "sweep.yaml", "--server", line.Split("API ")[1].Split(',')[0]);
 
-        async Task AssertRefused(params string[] arguments)
+        async Task AssertRefused(int exitCode, params string[] arguments)
         {
             var command = Start(scenario, arguments);
-            Assert.True(await command.WaitForExit() == 2, $"{command}");
+            Assert.True(await command.WaitForExit() == exitCode, $"{command}");
             Assert.Mentions(command.Errors.Text, "libtorch", "install-torch");
         }
     }
