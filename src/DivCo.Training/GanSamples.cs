@@ -10,7 +10,8 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The picture and the sample metrics of the checkpoints of DivCo's own step.</summary>
-internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort) : ICheckpointSamples
+internal sealed class GanSamples(TrainingRun run, GanTask task, Dataset? heldOut, CancellationToken abort)
+    : ICheckpointSamples
 {
     private readonly GanJudge _judge = new(task.Dataset, heldOut, abort);
 

@@ -5,7 +5,7 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training;
 

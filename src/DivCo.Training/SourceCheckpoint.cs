@@ -4,7 +4,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;

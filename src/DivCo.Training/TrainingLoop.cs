@@ -28,7 +28,7 @@ public static class TrainingLoop
     /// <exception cref="DivergedException">A loss of any rank is no longer finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="MemoryShortageException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
-    /// <exception cref="Python.StepException">The child of a user's step has failed, or an audit has.</exception>
+    /// <exception cref="PythonSteps.StepException">The child of a user's step has failed, or an audit has.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.
@@ -201,7 +201,9 @@ public static class TrainingLoop
         var found = FindCheckpoints(run);
 
         // A state without losses is the one from which the trial starts.
-        var isDue = replica is { IsBetweenSteps: true, Losses.Count: > 0 } && replica.Step % replica.Config.CheckpointEvery == 0;
+        var isDue =
+            replica is { IsBetweenSteps: true, Losses.Count: > 0 }
+            && replica.Step % replica.Config.CheckpointEvery == 0;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = replica.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < replica.Step));

@@ -17,7 +17,7 @@ public sealed class FolderOrderTests
             "",
             "Evaluation",
             "Steps Export",
-            "Python",
+            "PythonSteps",
             "Tasks Checkpoints",
             "Data",
             "Torch",

@@ -80,7 +80,7 @@ internal static class CheckpointBench
     )
     {
         var config = trial.Config with { Steps = StepsBetween * CheckpointsOfRun, CheckpointEvery = StepsBetween };
-        using var replica = new TrainingReplica(config, trial.Dataset, device);
+        using var replica = new BuiltInReplica(config, trial.Dataset, device);
         using var communicator = new ExchangeHub().Join(
             new Quorum("bench/0", 1, ["bench/cpu0"], [_here]),
             0,

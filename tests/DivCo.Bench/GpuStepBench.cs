@@ -132,7 +132,7 @@ internal static class GpuStepBench
         var folder = Environment.GetEnvironmentVariable("NULLGPU_LOG")!;
         var trial = CreateTrial(arguments.GetValue(TaskName)!, folder);
         var config = trial.Config with { Steps = 1_000_000, CheckpointEvery = int.MaxValue };
-        using var replica = new TrainingReplica(
+        using var replica = new BuiltInReplica(
             config,
             trial.Dataset,
             BenchTrial.PlaceOn(DeviceChoice.Parse("cuda:0")!)

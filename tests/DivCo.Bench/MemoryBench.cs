@@ -101,7 +101,7 @@ internal static class MemoryBench
         var checkpoints = new CheckpointFolder(Path.Combine(folder, "checkpoints"));
         var hash = TrialHash.Of(trial.Spec);
         var figures = new JsonObject();
-        using var replica = new TrainingReplica(trial.Config, trial.Dataset, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(trial.Config, trial.Dataset, ComputeDevice.Cpu);
         if (resumes)
         {
             replica.Load(checkpoints, CheckpointName.Format(Steps, 1), hash);

@@ -89,7 +89,7 @@ public sealed class AttributeTrainingTests : IDisposable
             (Action[])
                 [
                     () => TrialNetworkCheck.Run(numbers, null),
-                    () => new TrainingReplica(numbers, _images, ComputeDevice.Cpu).Dispose(),
+                    () => new BuiltInReplica(numbers, _images, ComputeDevice.Cpu).Dispose(),
                 ],
             start =>
                 Assert.Mentions(Assert.Throws<TrainingConfigException>(start).Message, "model.generator", "attributes")

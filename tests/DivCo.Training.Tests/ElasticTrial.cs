@@ -24,7 +24,7 @@ internal sealed class ElasticTrial : IDisposable
 
     public TrainingFolder Folder { get; }
 
-    public TrainingReplica[] Replicas { get; }
+    public BuiltInReplica[] Replicas { get; }
 
     /// <summary>Number of updates in the whole trial.</summary>
     public int Updates => Replicas[0].State.Task.Updates.Count * _config.Steps;

@@ -65,7 +65,7 @@ public sealed class ImageShapeTests
     public void The_largest_images_train_a_step(string trial)
     {
         var (config, data) = ShapedTrials.Create(trial, 1024);
-        using var replica = new TrainingReplica(config.With(Terms.None), data, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config.With(Terms.None), data, ComputeDevice.Cpu);
         Ranks.Run(workers: 1, communicator =>
         {
             using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
@@ -104,7 +104,7 @@ public sealed class ImageShapeTests
         using var cache = new TemporaryFolder();
         var settings = new EvaluationSettings { Samples = 100 };
         using var evaluator = new Evaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
-        using var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var model = new TrainedModel(config, data, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
@@ -205,9 +205,9 @@ public sealed class ImageShapeTests
     [Trait("speed", "long")]
     public void Own_networks_translate_grey_rectangles_to_colour_and_the_error_names_the_settings()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var files = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             files,
             """
             import torch

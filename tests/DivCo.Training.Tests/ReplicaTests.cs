@@ -195,7 +195,7 @@ public sealed class ReplicaTests
         );
         Assert.Mentions(error.Message, "Generator.layer1.weight");
 
-        string Refuse(TrainingReplica other) =>
+        string Refuse(BuiltInReplica other) =>
             Assert
                 .Throws<InvalidDataException>(() =>
                     other.Receive(new MemoryStream(sent), sent.Length, 0, source.Sha256(), Cancellation)
@@ -259,7 +259,7 @@ public sealed class ReplicaTests
     private static IEnumerable<FlatTensors> Groups(TrainingState state) =>
         state.Task.State.Concat(state.Moments.Select(moment => moment.Tensors));
 
-    private static byte[] Sent(TrainingReplica replica)
+    private static byte[] Sent(BuiltInReplica replica)
     {
         using var stream = new MemoryStream();
         replica.Write(stream);
@@ -267,7 +267,7 @@ public sealed class ReplicaTests
     }
 
     /// <summary>Trains on one rank for this many updates, then aborts.</summary>
-    private static void Advance(TrainingFolder folder, TrainingReplica replica, long updates) =>
+    private static void Advance(TrainingFolder folder, BuiltInReplica replica, long updates) =>
         Ranks.Run(1, communicator =>
         {
             using var abort = new CancellationTokenSource();

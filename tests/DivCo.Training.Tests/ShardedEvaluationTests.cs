@@ -223,7 +223,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             );
         });
 
-    private void Run(TrainingFolder folder, TrainingReplica replica, uint epoch) =>
+    private void Run(TrainingFolder folder, BuiltInReplica replica, uint epoch) =>
         Ranks.Run(
             ["test/cpu0"],
             epoch,

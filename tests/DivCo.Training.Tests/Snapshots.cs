@@ -9,7 +9,7 @@ internal static class Snapshots
         new(copy.Step, Read(copy.Canonical.Weights), Read(copy.Canonical.Moments));
 
     /// <summary>Writes the bytes that the replica would send to another one.</summary>
-    public static void Write(this TrainingReplica replica, Stream destination)
+    public static void Write(this BuiltInReplica replica, Stream destination)
     {
         foreach (var piece in replica.Encode())
         {

@@ -70,7 +70,7 @@ public sealed class SourceCheckpointTests : IDisposable
         _parent.Run(_config, workers: 1);
         string[] names = [.. oldClasses.Select(old => old < 0 ? "stars" : TestTrials.Modes.ClassNames[old])];
         var data = LabelledImages.WithoutImages(names, 1, 32);
-        using var fresh = new TrainingReplica(_config, data, ComputeDevice.Cpu);
+        using var fresh = new BuiltInReplica(_config, data, ComputeDevice.Cpu);
         using var child = Start(_parent.Written[^1], _config, data, out var taken);
         var old = Index(_parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash));
         var initial = Read(fresh);
@@ -105,7 +105,7 @@ public sealed class SourceCheckpointTests : IDisposable
     public void An_own_network_with_one_more_class_keeps_the_rows_of_the_others()
     {
         var config = WithOwn("dcgan-generator.pt2", null);
-        using var other = new TrainingReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
+        using var other = new BuiltInReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
         var rows = config.Model.LatentDim + TestTrials.Modes.Classes;
         var classes = TestTrials.Modes.ClassNames;
         var first = Read(other).Values.Single(one => one.Name.EndsWith(".weight") && one.Shape[0] == rows);
@@ -127,7 +127,7 @@ public sealed class SourceCheckpointTests : IDisposable
         _parent.Run(_config with { EncoderHead = EncoderHead.None }, workers: 1);
         var source = _parent.Written[^1];
         var config = _config with { Optimizer = _config.Optimizer with { Average = 0.9 } };
-        using var fresh = new TrainingReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
+        using var fresh = new BuiltInReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
         using var child = Start(source, config, TestTrials.Modes, out var taken);
         const string Head = "discriminator.encoder_head.weight";
         var started = Read(child);
@@ -171,7 +171,7 @@ public sealed class SourceCheckpointTests : IDisposable
         _parent.Run(_config, workers: 1);
         var data = LabelledImages.WithoutImages([.. TestTrials.Modes.ClassNames, "stars"], 1, 32);
         var config = _config with { Model = _config.Model with { LatentDim = _config.Model.LatentDim - 1 } };
-        using var fresh = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        using var fresh = new BuiltInReplica(config, data, ComputeDevice.Cpu);
         using var child = Start(_parent.Written[^1], config, data, out var taken);
         const string First = "generator.layer1.weight";
         Assert.Equal(Read(fresh)[First].Values.ToArray(), Read(child)[First].Values.ToArray());
@@ -224,21 +224,16 @@ public sealed class SourceCheckpointTests : IDisposable
             },
         };
 
-    private static TrainingReplica Start(
-        WrittenCheckpoint source,
-        TrainingConfig config,
-        Dataset data,
-        out string taken
-    )
+    private static BuiltInReplica Start(WrittenCheckpoint source, TrainingConfig config, Dataset data, out string taken)
     {
-        var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
+        var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
         taken = replica.StartFrom(
             new SourceCheckpoint(source.Path, SourceCheckpoint.OriginOf(source.Manifest), config, data)
         );
         return replica;
     }
 
-    private static Dictionary<string, TensorRecord> Read(TrainingReplica replica)
+    private static Dictionary<string, TensorRecord> Read(BuiltInReplica replica)
     {
         using var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);

@@ -78,9 +78,9 @@ internal sealed class TrainingFolder : IDisposable
         );
 
     /// <summary>Returns a new replica, with the state of a checkpoint or the initial state.</summary>
-    public TrainingReplica Replica(TrainingConfig config, string? checkpoint = null, int rank = 0)
+    public BuiltInReplica Replica(TrainingConfig config, string? checkpoint = null, int rank = 0)
     {
-        var replica = new TrainingReplica(config, Data, DeviceOf(rank));
+        var replica = new BuiltInReplica(config, Data, DeviceOf(rank));
         if (checkpoint is not null)
         {
             replica.Load(Checkpoints, checkpoint, TrialHash);
@@ -89,7 +89,7 @@ internal sealed class TrainingFolder : IDisposable
         return replica;
     }
 
-    public TrainingRun Rank(TrainingReplica replica, Communicator communicator) =>
+    public TrainingRun Rank(BuiltInReplica replica, Communicator communicator) =>
         new()
         {
             Replica = replica,

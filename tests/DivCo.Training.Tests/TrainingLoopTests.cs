@@ -164,7 +164,7 @@ public sealed class TrainingLoopTests
 
         // Rank 0 leaves before the second update of step 2.
         using var folder = new TrainingFolder();
-        using TrainingReplica first = folder.Replica(config),
+        using BuiltInReplica first = folder.Replica(config),
             second = folder.Replica(config);
         Assert.Throws<OperationCanceledException>(() =>
             Ranks.Run(2, communicator =>
@@ -215,7 +215,7 @@ public sealed class TrainingLoopTests
     {
         using var folder = new TrainingFolder();
         folder.Run(TestTrials.Config(), 1);
-        using var replica = new TrainingReplica(
+        using var replica = new BuiltInReplica(
             TestTrials.Config(),
             DivCo.Training.Data.Modes.Create(32, 1, DivCo.Training.Data.Split.Test),
             ComputeDevice.Cpu

@@ -34,7 +34,7 @@ public sealed class TrialMemoryTests
         ];
         foreach (var (config, data) in trials)
         {
-            using var replica = new TrainingReplica(config, data, ComputeDevice.Cpu);
+            using var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
             Assert.InRange((double)TrialMemory.Estimate(config).StateBytes / replica.StateBytes, 0.8, 1);
         }
     }

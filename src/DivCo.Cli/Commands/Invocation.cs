@@ -8,7 +8,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using Grpc.Core;

@@ -7,7 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using Google.Protobuf;
 

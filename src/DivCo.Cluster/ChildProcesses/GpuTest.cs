@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using DivCo.Cluster.Hardware;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.ChildProcesses;

@@ -133,8 +133,7 @@ internal static class CheckpointReader
             );
     }
 
-    private static (T Value, string Sha256) Read<T>(string path, Func<Stream, long, T> read) =>
-        Open(path, file =>
+    private static (T Value, string Sha256) Read<T>(string path, Func<Stream, long, T> read) => Open(path, file =>
         {
             using var hashing = new HashingStream(file);
             T value = read(hashing, file.Length);
@@ -192,7 +191,9 @@ internal static class CheckpointReader
         if (
             !manifest.Files.TryGetValue(WeightsFile, out var weights)
             || !manifest.Files.TryGetValue(OptimizerFile, out var optimizer)
-            || !manifest.Files.Keys.All(name => name is WeightsFile or OptimizerFile or TrialFile or StepFile || IsNetwork(name))
+            || !manifest.Files.Keys.All(name =>
+                name is WeightsFile or OptimizerFile or TrialFile or StepFile || IsNetwork(name)
+            )
         )
         {
             return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile}, {StepFile} and exported networks";

@@ -55,7 +55,12 @@ internal static class SafetensorsHeader
             throw new InvalidDataException($"two tensors are named {twice}");
         }
 
-        return [.. entries.OrderByDescending(entry => entry.ElementBytes).ThenBy(entry => entry.Name, StringComparer.Ordinal)];
+        return
+        [
+            .. entries
+                .OrderByDescending(entry => entry.ElementBytes)
+                .ThenBy(entry => entry.Name, StringComparer.Ordinal),
+        ];
     }
 
     /// <summary>

@@ -167,7 +167,7 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
     {
         var curve = Choice.Parse<DecayCurve>(Get($"{group}.schedule", "constant"));
         var warmup = Get($"{group}.warmup", 0);
-        
+
         // The schedule counts from the network's first update.
         var decayFrom = Get($"{group}.decay_from", start + warmup) - start;
         return new LearningRateSchedule(curve, decayFrom, trial.Steps - start)
@@ -182,7 +182,9 @@ internal sealed class StepSettings(TrialSpec trial, TrialSpec defaults)
         (
             from field in ParameterPath.In(trial)
             let path = StepFields.Shorthands.GetValueOrDefault(field, field)
-            let value = path.StartsWith($"{section}.", StringComparison.Ordinal) ? ParameterPath.Get(trial, field) : null
+            let value = path.StartsWith($"{section}.", StringComparison.Ordinal)
+                ? ParameterPath.Get(trial, field)
+                : null
             where value is not null
             select KeyValuePair.Create(path[(section.Length + 1)..], (double)value)
         ).ToDictionary();

@@ -1,6 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 

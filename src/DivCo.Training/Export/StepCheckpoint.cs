@@ -1,5 +1,5 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 

@@ -1,5 +1,5 @@
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Tasks;
 
 namespace DivCo.Training.Export;

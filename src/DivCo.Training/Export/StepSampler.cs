@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 

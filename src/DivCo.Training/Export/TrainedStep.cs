@@ -1,7 +1,7 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 using TaskNames = DivCo.Training.Rules.Tasks;

@@ -1,4 +1,3 @@
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Steps in Python, with PyTorch for CUDA on null GPUs.</summary>

@@ -170,7 +170,7 @@ public sealed class EvaluatorTests : IDisposable
     public void Weights_of_other_networks_are_refused_with_the_tensor()
     {
         var config = TestTrials.Config();
-        using var other = new TrainingReplica(
+        using var other = new BuiltInReplica(
             config with
             {
                 Model = config.Model with { Width = 8 },
@@ -185,7 +185,7 @@ public sealed class EvaluatorTests : IDisposable
         Assert.Contains(": discriminator.", refused.Message, StringComparison.Ordinal);
     }
 
-    private static TrainingSnapshot Snapshot(TrainingReplica replica)
+    private static TrainingSnapshot Snapshot(BuiltInReplica replica)
     {
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
@@ -207,7 +207,7 @@ public sealed class EvaluatorTests : IDisposable
 
     private TrainedModel Model(TrainingConfig config, Dataset? dataset = null)
     {
-        using var replica = new TrainingReplica(config, _training, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, _training, ComputeDevice.Cpu);
         return new TrainedModel(
             config,
             dataset ?? _test,

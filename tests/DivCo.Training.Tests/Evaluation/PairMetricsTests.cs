@@ -159,7 +159,7 @@ public sealed class PairMetricsTests : IDisposable
     public void Figures_that_a_data_set_does_not_have_are_refused()
     {
         var modes = (Training: Modes.Create(32, 1), Test: Modes.Create(32, 1, Split.Test));
-        using var replica = new TrainingReplica(TestTrials.Config(), modes.Training, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(TestTrials.Config(), modes.Training, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var model = new TrainedModel(

@@ -143,7 +143,7 @@ public sealed class RealRowTests : IDisposable
             ComputeDevice.Cpu,
             new BatchRunner(1, TestContext.Current.CancellationToken)
         );
-        using var replica = new TrainingReplica(config, training, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, training, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var model = new TrainedModel(

@@ -39,7 +39,7 @@ public sealed class OnnxExportTests : IDisposable
 
     private readonly TemporaryFolder _export = new();
 
-    public OnnxExportTests() => DivCo.Tests.Python.Require("torch", "onnx", "onnxscript", "onnxruntime", "safetensors");
+    public OnnxExportTests() => Python.Require("torch", "onnx", "onnxscript", "onnxruntime", "safetensors");
 
     public void Dispose() => _export.Dispose();
 
@@ -204,7 +204,7 @@ public sealed class OnnxExportTests : IDisposable
 
             """;
         using var source = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             source,
             Translator
                 + """
@@ -255,5 +255,5 @@ public sealed class OnnxExportTests : IDisposable
 
     private string ModelCardCode() => File.ReadAllText(_export.File("README.md")).Split("```python")[2].Split("```")[0];
 
-    private void Run(params string[] statements) => DivCo.Tests.Python.Run(_export, string.Join('\n', [_prologue, .. statements]));
+    private void Run(params string[] statements) => Python.Run(_export, string.Join('\n', [_prologue, .. statements]));
 }

@@ -23,7 +23,7 @@ public sealed class PyTorchExportTests
     [InlineData(Norm.None)]
     public void PyTorch_makes_the_same_images_from_classes(Norm norm)
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var folder = new TrainingFolder();
         var config = TestTrials.Config(norm: norm) with { Steps = 3, CheckpointEvery = 3 };
         folder.Run(config, workers: 1);
@@ -40,7 +40,7 @@ public sealed class PyTorchExportTests
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(2, 16);
         Write(export.File("latents.bin"), latents);
-        DivCo.Tests.Python.Run(
+        Python.Run(
             export,
             $$"""
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -57,8 +57,8 @@ public sealed class PyTorchExportTests
     [Fact]
     public void PyTorch_makes_the_same_images_from_images()
     {
-        DivCo.Tests.Python.Require("torch");
-        using var replica = new TrainingReplica(PairedTrials.Config(), PairedTrials.Waves, ComputeDevice.Cpu);
+        Python.Require("torch");
+        using var replica = new BuiltInReplica(PairedTrials.Config(), PairedTrials.Waves, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var export = new TemporaryFolder();
@@ -74,7 +74,7 @@ public sealed class PyTorchExportTests
         var latents = generator.RandomLatents(3, 16);
         Write(export.File("latents.bin"), latents);
         Write(export.File("input.bin"), generator.ConditionImage(3)!);
-        DivCo.Tests.Python.Run(
+        Python.Run(
             export,
             """
             import sys; sys.path.insert(0, "."); import torch, generator
@@ -94,7 +94,7 @@ public sealed class PyTorchExportTests
     [MemberData(nameof(Tasks))]
     public void The_code_of_the_model_card_runs_as_it_stands(string task)
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var tree = new ImageTree();
         var (config, dataset) = task switch
         {
@@ -114,13 +114,13 @@ public sealed class PyTorchExportTests
             ),
             _ => (UnpairedTrials.Config(), UnpairedTrials.Waves),
         };
-        using var replica = new TrainingReplica(config, dataset, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, dataset, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, (dataset as LabelledImages)?.ClassNames);
         var card = File.ReadAllText(export.File("README.md"));
-        DivCo.Tests.Python.Run(
+        Python.Run(
             export,
             card.Split("```python")[1].Split("```")[0]
                 + $"\nassert images.shape == (4, {config.Model.Channels}, 32, 32), images.shape\n"
@@ -133,7 +133,7 @@ public sealed class PyTorchExportTests
         using var tree = new ImageTree();
         var photos = Photos(tree);
         var config = TestTrials.Config() with { Model = TestTrials.Config().Model with { Channels = 3 } };
-        using var replica = new TrainingReplica(config, photos, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, photos, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var export = new TemporaryFolder();
@@ -152,7 +152,7 @@ public sealed class PyTorchExportTests
         var path = ExportedNetworks.PathOf("dcgan-discriminator.pt2");
         var config = TestTrials.Config(4, 2, Norm.Instance);
         config = config with { Model = config.Model with { Discriminator = path } };
-        using var replica = new TrainingReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);
         using var export = new TemporaryFolder();

@@ -50,10 +50,10 @@ public sealed class ExportedLayersTests : NullGpuTest
     [Trait("speed", "long")]
     public void Every_kind_of_layer_trains_unless_the_check_refuses_it()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         ExpectsProblems = true;
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
+        Python.Run(folder.Path, File.ReadAllText(ExportedNetworks.PathOf("layers.py")));
         var files = new DirectoryInfo(folder)
             .GetFiles("*.pt2")
             .OrderBy(file => file.Name, StringComparer.Ordinal)

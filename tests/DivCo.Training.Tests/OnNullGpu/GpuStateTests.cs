@@ -8,8 +8,8 @@ public sealed class GpuStateTests : NullGpuTest
     public void Copying_and_replacing_a_state_allocates_no_copy_on_the_GPU()
     {
         var config = TestTrials.Config() with { Model = TestTrials.Config().Model with { Width = 128 } };
-        using var source = new TrainingReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
-        using var replica = new TrainingReplica(config, TestTrials.Modes, Gpu(0));
+        using var source = new BuiltInReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, TestTrials.Modes, Gpu(0));
         using var sent = new MemoryStream();
         source.Write(sent);
         sent.Position = 0;

@@ -117,7 +117,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
         var tested = new ConcurrentQueue<string?>();
         var hashes = await RunRanks(processes, communicator =>
         {
-            using var replica = new TrainingReplica(Config, Data, deviceOf(communicator.Rank));
+            using var replica = new BuiltInReplica(Config, Data, deviceOf(communicator.Rank));
             var run = folder.Rank(replica, communicator) with
             {
                 ActivationMemory = Memory,

@@ -16,12 +16,12 @@ public sealed class MemoryShortageTests : NullGpuTest
         var trial = GpuTrial.Create(name);
         var config = trial.Config with { ReportEvery = 2 };
         using var undisturbed = new TrainingFolder();
-        using var reference = new TrainingReplica(config, trial.Data, Gpu(1));
+        using var reference = new BuiltInReplica(config, trial.Data, Gpu(1));
         Ranks.Run(1, alone => Train(undisturbed.Rank(reference, alone) with { EndsAfter = 3 }));
         var expected = undisturbed.Written[^1].Manifest;
 
         using var folder = new TrainingFolder();
-        using var replica = new TrainingReplica(config, trial.Data, Gpu(0));
+        using var replica = new BuiltInReplica(config, trial.Data, Gpu(0));
         var shortAt = reference.Updates + update;
         Assert.Throws<MemoryShortageException>(() =>
             Ranks.Run(1, alone =>
@@ -49,8 +49,8 @@ public sealed class MemoryShortageTests : NullGpuTest
     {
         var trial = GpuTrial.Create("classes", dataShards: 2);
         using var folder = new TrainingFolder();
-        using var first = new TrainingReplica(trial.Config, trial.Data, Gpu(0));
-        using var second = new TrainingReplica(trial.Config, trial.Data, Gpu(1));
+        using var first = new BuiltInReplica(trial.Config, trial.Data, Gpu(0));
+        using var second = new BuiltInReplica(trial.Config, trial.Data, Gpu(1));
         var errors = Ranks.Run(2, communicator => Record.Exception(() =>
             {
                 using (communicator)
@@ -70,7 +70,7 @@ public sealed class MemoryShortageTests : NullGpuTest
     {
         var trial = GpuTrial.Create("classes");
         using var folder = new TrainingFolder();
-        using var replica = new TrainingReplica(trial.Config with { Steps = 1 }, trial.Data, Gpu(0));
+        using var replica = new BuiltInReplica(trial.Config with { Steps = 1 }, trial.Data, Gpu(0));
         Assert.Throws<MemoryShortageException>(() =>
             Ranks.Run(1, alone => Train(folder.Rank(replica, alone) with { Report = _ => RunShort(Gpu(0)) }))
         );
@@ -99,7 +99,7 @@ public sealed class MemoryShortageTests : NullGpuTest
         TrainingLoop.Run(run with { UsesGraphs = false }, TestContext.Current.CancellationToken);
 
     /// <summary>Lets an allocation fail unseen if the replica has made this many updates. Returns false, so it can stand in for a request to stop.</summary>
-    private static bool RunShortAt(TrainingReplica replica, long updates)
+    private static bool RunShortAt(BuiltInReplica replica, long updates)
     {
         if (replica.Updates == updates)
         {

@@ -106,7 +106,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     {
         var ranks = await GpuTrial.RunRanks(processes, communicator =>
         {
-            using var replica = new TrainingReplica(trial.Config, trial.Data, Gpu(communicator.Rank));
+            using var replica = new BuiltInReplica(trial.Config, trial.Data, Gpu(communicator.Rank));
             using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
             steps.UseGraphs(Warmup + Counted, Assert.Null);
             var before = Run(Warmup);

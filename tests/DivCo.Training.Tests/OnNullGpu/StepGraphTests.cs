@@ -115,8 +115,8 @@ public sealed class StepGraphTests : NullGpuTest
         var trial = GpuTrial.Create("classes", dataShards: 2);
         var config = trial.Config with { ContrastEvery = 1 };
         using var folder = new TrainingFolder { DeviceOf = Gpu };
-        using var survivor = new TrainingReplica(config, trial.Data, Gpu(0));
-        using var lost = new TrainingReplica(config, trial.Data, Gpu(1));
+        using var survivor = new BuiltInReplica(config, trial.Data, Gpu(0));
+        using var lost = new BuiltInReplica(config, trial.Data, Gpu(1));
         var hub = new ExchangeHub
         {
             Kill = ScriptedKill.Parse("device=silo/cpu001,update=5,phase=before_send,error=lost"),

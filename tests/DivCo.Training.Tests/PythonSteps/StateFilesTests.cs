@@ -1,5 +1,5 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Tests.PythonSteps;
 
@@ -20,7 +20,10 @@ public sealed class StateFilesTests
         using var reversed = TensorFile.Create(_mixed.Reverse());
         var start = file.Entries[0].Offset!.Value;
         Assert.Equal(0, start % 8);
-        Assert.Equal([("c", 0), ("d", 0), ("b", 8), ("a", 14)], file.Entries.Select(one => (one.Name, (int)(one.Offset! - start))));
+        Assert.Equal(
+            [("c", 0), ("d", 0), ("b", 8), ("a", 14)],
+            file.Entries.Select(one => (one.Name, (int)(one.Offset! - start)))
+        );
         Assert.Equal(file.Sha256, reversed.Sha256);
     }
 
@@ -40,7 +43,10 @@ public sealed class StateFilesTests
     {
         using var file = TensorFile.Create(_mixed);
         using var content = file.File.OpenRead();
-        Assert.Mentions(Assert.Throws<InvalidDataException>(() => Safetensors.Read(content, file.Bytes)).Message, "F64");
+        Assert.Mentions(
+            Assert.Throws<InvalidDataException>(() => Safetensors.Read(content, file.Bytes)).Message,
+            "F64"
+        );
     }
 
     [Fact]

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Tests.PythonSteps;
 
@@ -30,7 +30,15 @@ public sealed class StepScheduleTests
     [Fact]
     public void The_warmup_the_decay_and_the_average_of_a_late_network_count_from_its_first_update()
     {
-        var schedule = Create(new() { Lr = 1, Warmup = 4, Schedule = "linear", Average = 0.5 });
+        var schedule = Create(
+            new()
+            {
+                Lr = 1,
+                Warmup = 4,
+                Schedule = "linear",
+                Average = 0.5,
+            }
+        );
         double[] rates = [.. ((int[])[10, 13, 14, 22]).Select(step => schedule.ListRates(_late, step)["D"])];
         Assert.Equal([0.25, 1, 1, 0.5], rates);
         Assert.Empty(schedule.ListDecays(9));
@@ -40,7 +48,10 @@ public sealed class StepScheduleTests
 
     [Fact]
     public void Audits_begin_again_when_an_update_starts() =>
-        Assert.Equal([0, 1, 2, 4, 8, 10, 11, 12, 14, 16, 18, 26], Enumerable.Range(0, Steps).Where(Create(new()).IsAudited));
+        Assert.Equal(
+            [0, 1, 2, 4, 8, 10, 11, 12, 14, 16, 18, 26],
+            Enumerable.Range(0, Steps).Where(Create(new()).IsAudited)
+        );
 
     [Fact]
     public void A_rehearsal_has_the_updates_that_have_started_and_never_goes_beyond_the_last_step()

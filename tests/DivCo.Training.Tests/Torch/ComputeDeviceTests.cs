@@ -68,7 +68,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
 
         string Run(ComputeDevice device) => Ranks.Run(1, communicator =>
             {
-                using var replica = new TrainingReplica(config, dataset, device);
+                using var replica = new BuiltInReplica(config, dataset, device);
                 using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
                 while (replica.Step < 3)
                 {

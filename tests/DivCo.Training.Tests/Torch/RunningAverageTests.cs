@@ -58,7 +58,7 @@ public sealed class RunningAverageTests
         Assert.Equal(alone.StateHash, resumed.StateHash);
     }
 
-    private static double[] Tensor(TrainingReplica replica, string name)
+    private static double[] Tensor(BuiltInReplica replica, string name)
     {
         using (replica)
         {

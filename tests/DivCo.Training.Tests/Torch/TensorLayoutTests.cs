@@ -11,7 +11,7 @@ public sealed class TensorLayoutTests
     {
         var config = TestTrials.Config();
         var refusal = Assert.Throws<TrainingConfigException>(() =>
-            new TrainingReplica(
+            new BuiltInReplica(
                 config with
                 {
                     Model = config.Model with { Width = 16384 },

@@ -9,7 +9,7 @@ using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using Grpc.Core;

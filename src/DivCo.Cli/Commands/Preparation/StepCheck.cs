@@ -10,7 +10,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 

@@ -10,7 +10,7 @@ using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Steps;
 using DivCo.Training.Torch;
 
@@ -74,7 +74,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
 
         TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
         var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
-        return new TrainingReplica(config, DatasetCatalog.Open(config, Split.Train, root), LocalDevices.PlaceOf(slot));
+        return new BuiltInReplica(config, DatasetCatalog.Open(config, Split.Train, root), LocalDevices.PlaceOf(slot));
     }
 
     private static StepMeasurement Measure(

@@ -4,7 +4,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Training.Export;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 

@@ -21,7 +21,7 @@ internal sealed class BuiltInTrial(
     IGrainFactory grains,
     TimeProvider time,
     ILogger<BuiltInTrial> log
-) : DeviceTrial<TrainingReplica>(ticket, owner, options, hub, grains, time, log)
+) : DeviceTrial<BuiltInReplica>(ticket, owner, options, hub, grains, time, log)
 {
     private volatile string? _graphFailure;
 
@@ -64,7 +64,7 @@ internal sealed class BuiltInTrial(
         restart.Request(cause);
     }
 
-    protected override TrainingReplica CreateReplica(
+    protected override BuiltInReplica CreateReplica(
         TrainingConfig config,
         Dataset? dataset,
         CancellationToken cancel

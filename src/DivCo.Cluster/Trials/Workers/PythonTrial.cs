@@ -5,7 +5,7 @@ using DivCo.Protocol;
 using DivCo.Training;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;

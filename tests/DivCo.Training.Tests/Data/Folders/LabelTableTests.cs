@@ -257,8 +257,8 @@ public sealed class LabelTableTests : IDisposable
     [Trait("speed", "long")]
     public void Python_writes_packs_with_attributes()
     {
-        DivCo.Tests.Python.Require("numpy");
-        DivCo.Tests.Python.Run(
+        Python.Require("numpy");
+        Python.Run(
             _tree.Root,
             """
             import numpy

@@ -10,7 +10,7 @@ public sealed class TensorPackTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
-    public TensorPackTests() => DivCo.Tests.Python.Require("numpy");
+    public TensorPackTests() => Python.Require("numpy");
 
     private DatasetRequest Request =>
         new("image-folder", Split.Train, 0, 0, null) { Path = _folder.Path, Kind = DatasetKind.Tensors };
@@ -190,7 +190,7 @@ public sealed class TensorPackTests : IDisposable
 
     private BatchSource Write(string code)
     {
-        DivCo.Tests.Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
+        Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
         return BatchSource.For(DatasetCatalog.Open(Request));
     }
 }

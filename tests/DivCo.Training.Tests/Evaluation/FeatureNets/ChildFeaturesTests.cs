@@ -13,9 +13,9 @@ public sealed class ChildFeaturesTests
     [Fact]
     public void Python_computes_the_features_layouts_and_thumbnails_of_built_in_trials()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             $"""
             import json, pathlib, torch

@@ -11,9 +11,9 @@ public sealed class ClassifierTests
     [Fact]
     public void Its_features_tell_the_classes_apart_in_grey_images_of_another_size()
     {
-        DivCo.Tests.Python.Require("torch", "torchvision");
+        Python.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             """
             import functools, pathlib, sys, PIL.Image, divco.features

@@ -14,9 +14,9 @@ public sealed class InceptionV3Tests
     [Fact]
     public void Its_features_are_those_of_the_published_architecture()
     {
-        DivCo.Tests.Python.Require("torch", "torchvision");
+        Python.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features

@@ -14,9 +14,9 @@ public sealed class LpipsTests
     [Fact]
     public void The_distance_of_two_images_is_that_of_the_published_formula()
     {
-        DivCo.Tests.Python.Require("torch", "torchvision");
+        Python.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features

@@ -148,7 +148,7 @@ public sealed class KnownAnswersTests : IDisposable
 
     private static TrainedModel CreateModel(TrainingConfig config, Dataset training, Dataset test)
     {
-        using var replica = new TrainingReplica(config, training, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, training, ComputeDevice.Cpu);
         var state = new StateCopy(replica.State);
         state.CopyFrom(replica.State);
         return new TrainedModel(config, test, state.ToSnapshot(), "/results/step-000000-e1", ComputeDevice.Cpu);
@@ -168,7 +168,7 @@ public sealed class KnownAnswersTests : IDisposable
             ComputeDevice.Cpu,
             new BatchRunner(1, TestContext.Current.CancellationToken)
         );
-        using var replica = new TrainingReplica(config, training, ComputeDevice.Cpu);
+        using var replica = new BuiltInReplica(config, training, ComputeDevice.Cpu);
         using var model = CreateModel(config, training, test);
 
         // The inputs that pictures show would all have their shape in the same position.

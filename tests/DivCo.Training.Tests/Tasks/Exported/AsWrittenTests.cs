@@ -133,7 +133,7 @@ public sealed class AsWrittenTests : IDisposable
         ];
         Assert.Equal(unchanged, before.Keys.Where(name => before[name].SequenceEqual(after[name])).Order());
 
-        static Dictionary<string, float[]> Read(TrainingReplica replica) =>
+        static Dictionary<string, float[]> Read(BuiltInReplica replica) =>
             replica
                 .State.Weights.SelectMany(weights => weights.Tensors.Constants)
                 .ToDictionary(tensor => tensor.Key, tensor => ComputeDevice.Read<float>(tensor.Value));

@@ -41,7 +41,7 @@ public sealed class ExportedTrainingTests
         var expected = Losses(theirs, _ => { });
         Assert.All(Losses(ours, BeginningOf(theirs)), loss => Assert.Equal(expected[loss.Key], loss.Value, 1e-4));
 
-        static IReadOnlyDictionary<string, double> Losses(TrainingConfig config, Action<TrainingReplica> begin)
+        static IReadOnlyDictionary<string, double> Losses(TrainingConfig config, Action<BuiltInReplica> begin)
         {
             IReadOnlyDictionary<string, double> losses = new Dictionary<string, double>();
             Train(config, workers: 1, begin, end: replica => losses = replica.RecentReports[^1].Metrics);
@@ -230,7 +230,7 @@ public sealed class ExportedTrainingTests
         };
 
     /// <summary>Returns an action that gives a replica the initial weights of another trial, whose tensors must have the same names.</summary>
-    private static Action<TrainingReplica> BeginningOf(TrainingConfig config)
+    private static Action<BuiltInReplica> BeginningOf(TrainingConfig config)
     {
         using var folder = new TrainingFolder();
         using var beginning = folder.Replica(config);
@@ -255,9 +255,9 @@ public sealed class ExportedTrainingTests
     internal static string Train(
         TrainingConfig config,
         int workers,
-        Action<TrainingReplica>? begin = null,
+        Action<BuiltInReplica>? begin = null,
         ActivationMemory memory = ActivationMemory.AllShards,
-        Action<TrainingReplica>? end = null
+        Action<BuiltInReplica>? end = null
     )
     {
         using var folder = new TrainingFolder { Data = config.Paired is null ? TestTrials.Modes : PairedTrials.Waves };

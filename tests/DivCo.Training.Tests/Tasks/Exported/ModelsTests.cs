@@ -17,8 +17,8 @@ public sealed class ModelsTests : IDisposable
     [Fact]
     public void Both_GANs_learn_and_their_weights_do_not_depend_on_the_workers()
     {
-        DivCo.Tests.Python.Require("torch");
-        DivCo.Tests.Python.Run(
+        Python.Require("torch");
+        Python.Run(
             _folder,
             """
             import torch

@@ -97,8 +97,8 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
     /// <summary>Exports a generator with noise and a modulated convolution into a folder, and returns its trial.</summary>
     internal static TrainingConfig ExportModulated(string folder)
     {
-        DivCo.Tests.Python.Require("torch");
-        DivCo.Tests.Python.Run(folder, File.ReadAllText(ExportedNetworks.PathOf("modulated.py")));
+        Python.Require("torch");
+        Python.Run(folder, File.ReadAllText(ExportedNetworks.PathOf("modulated.py")));
         var config = TestTrials.Config(1, 1);
         return config with { Model = config.Model with { Generator = Path.Combine(folder, "generator.pt2") } };
     }
@@ -122,8 +122,8 @@ public sealed class NoiseTests(NoiseTests.SavedNetworks networks) : IClassFixtur
         public SavedNetworks() =>
             _filled = new(() =>
             {
-                DivCo.Tests.Python.Require("torch");
-                DivCo.Tests.Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("noise.py")));
+                Python.Require("torch");
+                Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("noise.py")));
                 return _folder.Path;
             });
 

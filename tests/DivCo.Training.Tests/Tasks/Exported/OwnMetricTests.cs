@@ -141,9 +141,9 @@ public sealed class OwnMetricTests
     [Trait("speed", "long")]
     public void The_Python_package_computes_the_published_metrics_and_refuses_mistakes()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(folder, System.IO.File.ReadAllText(ExportedNetworks.PathOf("check_metrics.py")));
+        Python.Run(folder, System.IO.File.ReadAllText(ExportedNetworks.PathOf("check_metrics.py")));
         Assert.Equal(
             ["operators.pt2", "ssim.pt2"],
             Directory.GetFiles(folder, "*.pt2").Select(Path.GetFileName).Order()

@@ -139,9 +139,9 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
     [Fact]
     public void A_network_that_changes_its_input_is_not_blamed_for_randomness()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             """
             import torch
@@ -162,9 +162,9 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
     [Fact]
     public void A_lazy_layer_is_refused_unharmed_and_saved_after_its_first_call()
     {
-        DivCo.Tests.Python.Require("torch");
+        Python.Require("torch");
         using var folder = new TemporaryFolder();
-        DivCo.Tests.Python.Run(
+        Python.Run(
             folder,
             """
             import torch, unittest
@@ -193,8 +193,8 @@ public sealed class SaveNetworkTests(SaveNetworkTests.SavedLayers layers) : ICla
         public SavedLayers() =>
             _names = new(() =>
             {
-                DivCo.Tests.Python.Require("torch", "numpy");
-                DivCo.Tests.Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("parity.py")));
+                Python.Require("torch", "numpy");
+                Python.Run(_folder, File.ReadAllText(ExportedNetworks.PathOf("parity.py")));
                 var reports = Directory.GetFiles(_folder, "*.json");
                 return
                 [

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>A tensor of a trial, by its name in checkpoints.</summary>
 internal sealed record TensorShape(string Name, long[] Shape)

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>A tensor in a shared file, as messages describe it. Its values are in row-major order.</summary>
 /// <param name="Dtype">The type's name in safetensors, such as F32.</param>

@@ -4,7 +4,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The batches of a user's step, as messages name them. The server always chooses the rows. One thread at a time may use this class.</summary>
 internal abstract class StepBatches : IDisposable
@@ -90,7 +90,9 @@ internal abstract class StepBatches : IDisposable
             foreach (var (field, bytes) in _fields.Zip(values))
             {
                 File.Write(offset, bytes);
-                tensors.Add(new(field.Name, field.IsInteger ? "I64" : "F32", [rows, .. field.Shape]) { Offset = offset });
+                tensors.Add(
+                    new(field.Name, field.IsInteger ? "I64" : "F32", [rows, .. field.Shape]) { Offset = offset }
+                );
                 offset += bytes.Length;
             }
 

@@ -2,7 +2,7 @@ using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The content of <c>step.json</c> in the checkpoint of a user's step. It says what the step was like, and runs no code.</summary>
 /// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>

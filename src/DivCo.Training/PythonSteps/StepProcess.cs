@@ -9,7 +9,7 @@ using DivCo.Protocol;
 using DivCo.Training.Torch;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// A child Python that computes for one worker. Each message calls a method of <c>divco/_child/worker.py</c>. One thread at a time may send them.

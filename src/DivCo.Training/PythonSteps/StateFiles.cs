@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using DivCo.Training.Checkpoints;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// The state of a user's step as the two files of a checkpoint, in memory. Their lengths vary, because optimizers create their state late. Workers

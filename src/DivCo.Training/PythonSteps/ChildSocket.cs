@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The Unix socket to a child. It carries lines of text, and open files.</summary>
 internal sealed partial class ChildSocket(Socket socket) : IDisposable

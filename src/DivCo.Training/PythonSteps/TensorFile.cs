@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using DivCo.Training.Checkpoints;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>A canonical safetensors file in memory. The server writes and checks its header, and a child reads or writes its values.</summary>
 internal sealed class TensorFile : IDisposable
@@ -40,7 +40,9 @@ internal sealed class TensorFile : IDisposable
     /// <exception cref="InvalidDataException">A file can't have them. The message says why.</exception>
     public static TensorFile Create(IEnumerable<TensorEntry> tensors)
     {
-        var entries = SafetensorsHeader.Arrange(tensors.Select(one => new SafetensorsHeader.Entry(one.Name, one.Shape, one.Dtype)));
+        var entries = SafetensorsHeader.Arrange(
+            tensors.Select(one => new SafetensorsHeader.Entry(one.Name, one.Shape, one.Dtype))
+        );
         var header = Safetensors.EncodeHeader(entries);
         var file = new SharedFile(header.Length + entries.Sum(entry => entry.Bytes));
         file.Write(0, header);

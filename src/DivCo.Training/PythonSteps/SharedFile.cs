@@ -3,7 +3,7 @@ using System.ComponentModel;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// A file in memory that a message can hand to a child. Pages that nobody has written take no memory, and a container's small /dev/shm doesn't limit
@@ -110,7 +110,12 @@ internal sealed partial class SharedFile : IDisposable
     private static SafeFileHandle Require(int file) =>
         file < 0 ? throw new Win32Exception(Marshal.GetLastPInvokeError()) : new(file, ownsHandle: true);
 
-    [LibraryImport("libc", EntryPoint = "memfd_create", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    [LibraryImport(
+        "libc",
+        EntryPoint = "memfd_create",
+        SetLastError = true,
+        StringMarshalling = StringMarshalling.Utf8
+    )]
     private static partial int CreateFile(string name, int flags);
 
     [LibraryImport("libc", EntryPoint = "fcntl", SetLastError = true)]

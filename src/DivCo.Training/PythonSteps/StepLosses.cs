@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Rules;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The losses of a user's step. Its updates may return other terms in each step, and on each shard.</summary>
 internal static class StepLosses

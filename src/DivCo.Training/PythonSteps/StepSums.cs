@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Numerics;
 using DivCo.Collectives.Shards;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// The numbered vectors in which a child adds up its shards. It leaves the sum of its first node of the tree in slot 0, that of the second in slot

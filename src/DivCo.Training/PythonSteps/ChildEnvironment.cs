@@ -2,7 +2,7 @@ using System.Diagnostics;
 using DivCo.Training.Data;
 using DivCo.Training.Torch;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The Python that runs users' steps, and the environment variables that it gets.</summary>
 public static class ChildEnvironment

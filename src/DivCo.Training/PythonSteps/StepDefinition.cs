@@ -5,7 +5,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>A child's description of the step that it has created.</summary>
 /// <param name="Name">Name of the step's class.</param>
@@ -101,7 +101,9 @@ internal sealed record StepDefinition(
     }
 
     private IEnumerable<string> ListDefaults(string group) =>
-        Defaults.Keys.Where(path => path.StartsWith(group, StringComparison.Ordinal)).Select(path => path[group.Length..]);
+        Defaults
+            .Keys.Where(path => path.StartsWith(group, StringComparison.Ordinal))
+            .Select(path => path[group.Length..]);
 
     private IEnumerable<string> FindErrors()
     {
@@ -115,7 +117,12 @@ internal sealed record StepDefinition(
             yield return "some steps would have no update; remove every= and start= from one of them";
         }
 
-        foreach (var name in Updates.Select(update => update.Name).Concat(ListNetworks()).Where(name => !StepFields.IsName(name)))
+        foreach (
+            var name in Updates
+                .Select(update => update.Name)
+                .Concat(ListNetworks())
+                .Where(name => !StepFields.IsName(name))
+        )
         {
             yield return $"'{Violation.Shorten(name)}' can't name an update or a network; use 1 to {StepFields.MaxNameLength} characters";
         }
@@ -154,7 +161,8 @@ internal sealed record StepDefinition(
                 "network that the step trains",
                 ListNetworks()
             ),
-            ["optimizers", .., var field] when !_sharedSettings.Contains(field) && networks.Intersect(OwnOptimizers).Any() =>
+            ["optimizers", .., var field]
+                when !_sharedSettings.Contains(field) && networks.Intersect(OwnOptimizers).Any() =>
                 $"{string.Join(" and ", networks.Intersect(OwnOptimizers))} gets its optimizer from create_optimizers; "
                     + "remove the setting, and give the step an argument for it",
             _ => null,

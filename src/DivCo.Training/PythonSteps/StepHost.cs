@@ -1,6 +1,6 @@
 using DivCo.Protocol.V1;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
 /// <param name="HardwareClass">The device's class for steps in Python.</param>

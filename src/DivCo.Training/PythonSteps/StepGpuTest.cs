@@ -1,4 +1,4 @@
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The test of one GPU with the Python that runs users' steps. It needs no libtorch.</summary>
 public static class StepGpuTest

@@ -4,7 +4,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using Google.Protobuf;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>A user's step in a child process, as its constructor has created it for a trial.</summary>
 internal sealed class PythonStep : IDisposable

@@ -4,7 +4,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// The trained state of a user's step. Its tensors are in a child, and its number of updates and its losses are here. After a

@@ -9,7 +9,7 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The replica of one of DivCo's built-in tasks. Its tensors are in this process, in libtorch.</summary>
-public sealed class TrainingReplica : Replica
+public sealed class BuiltInReplica : Replica
 {
     private readonly TrainingState _state;
     private ReplicaEvaluation? _evaluation;
@@ -23,7 +23,7 @@ public sealed class TrainingReplica : Replica
     /// needed, so never if another state replaces them before.
     /// </summary>
     /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
-    public TrainingReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
+    public BuiltInReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
         : base(config)
     {
         Dataset = dataset;

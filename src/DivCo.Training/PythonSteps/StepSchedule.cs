@@ -1,6 +1,6 @@
 using DivCo.Training.Config;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>The pure functions that say what a user's step does in each step: its updates, their learning rates, and its audits.</summary>
 /// <param name="steps">Number of steps of the trial.</param>

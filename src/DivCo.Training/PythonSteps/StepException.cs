@@ -1,4 +1,4 @@
-namespace DivCo.Training.Python;
+namespace DivCo.Training.PythonSteps;
 
 /// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
 /// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
