@@ -19,6 +19,15 @@ public sealed class GpuScriptTests
         Assert.True(part != "graphs" || scenario.GpuLog.Events.Count(entry => entry.Kind == "captured") >= 3);
     }
 
+    [Fact]
+    public async Task The_part_for_a_step_in_Python_passes()
+    {
+        Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
+        await using var scenario = CreateScenario();
+        scenario.Environment["PYTHON"] = NullGpus.Python;
+        await Run(scenario, "step");
+    }
+
     [Theory]
     [InlineData("pace", "32-4-tf32")]
     [InlineData("speed", "32-4-bf16")]
