@@ -9,6 +9,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import unittest
 import warnings
 
@@ -170,7 +171,9 @@ def run(source, step, **settings):
 
 def command(*arguments):
     """Returns all that the program prints for a command that succeeds."""
-    done = subprocess.run([_program.find_program(), *arguments], capture_output=True, text=True, timeout=1800)
+    variables = os.environ | {"DIVCO_PYTHON": sys.executable}
+    words = [_program.find_program(), *arguments]
+    done = subprocess.run(words, env=variables, capture_output=True, text=True, timeout=1800)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr
 
@@ -347,7 +350,9 @@ class Searches(InFolder):
             **search,
         )
         self.assertLess(sweep[4].step, 3000)
-        self.assertIn("rank 5 of 5", command("why", sweep[4].id))
+
+        # A large shift may help in the first ten steps. At the second rung, it's far behind.
+        self.assertRegex(command("why", sweep[4].id), r"stopped: rank (\d) of \1 at step [13]0;")
 
     def test_population(self):
         parameters = {
