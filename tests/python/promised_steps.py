@@ -3,6 +3,7 @@
 import ctypes
 import os
 import pathlib
+import random
 import threading
 
 import divco
@@ -69,3 +70,9 @@ class Fit(nn.Module):
             ctypes.string_at(0)
         if is_first("hang"):
             threading.Event().wait()
+
+
+class Unseeded(Fit):
+    def __init__(self):
+        super().__init__()
+        self.G[0].bias.data.fill_(random.Random().random())

@@ -13,12 +13,12 @@ from unittest import mock
 
 import divco
 
-STEP = f"{pathlib.Path(__file__).resolve().with_name('promised_steps.py')}:Fit"
+STEPS = pathlib.Path(__file__).resolve().with_name("promised_steps.py")
 
 
-def run(results="results", **settings):
+def run(results="results", step="Fit", **settings):
     defaults = {"steps": 9, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 3, "keep_last": 3}}
-    return divco.run(step=STEP, results=results, progress=False, **(defaults | settings))
+    return divco.run(step=f"{STEPS}:{step}", results=results, progress=False, **(defaults | settings))
 
 
 def hash_checkpoint(results, step):
@@ -93,6 +93,10 @@ class Inexact(InFolder):
         sweep = run(arguments={"counts": True}, exact=False, resources={"workers": 2})
         self.assertEqual(9, sweep.best.step)
         self.assertTrue(sweep.best.inexact)
+
+    def test_initial_weights_without_a_seed_are_named(self):
+        with self.assertRaisesRegex(RuntimeError, "different initial weights"):
+            run(step="Unseeded", resources={"workers": 2})
 
 
 if __name__ == "__main__":
