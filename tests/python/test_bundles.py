@@ -112,6 +112,31 @@ found["loss"] = step.eval().fit(torch.ones(2)).tolist()
 print(json.dumps(found))
 """
 
+ORDERED = """
+import copy, json, re, divco, torch
+from divco._packing import Request, StepError, pack
+
+class Step(torch.nn.Linear):
+    def __init__(self):
+        super().__init__(1, 1)
+    g = divco.update("weight")(lambda self, batch: 0)
+    d = divco.update("bias")(lambda self, batch: 0)
+    z = divco.after("d")(lambda self, step: 0)
+    a = divco.after("d")(lambda self, step: 0)
+
+step = Step()
+values = [pack(Request(one)).value for one in (Step, step)]
+refusals = []
+for method in ("register_hook", "register_post_accumulate_grad_hook"):
+    hooked = copy.deepcopy(step)
+    getattr(hooked.weight, method)(lambda _: None)
+    try:
+        pack(Request(hooked))
+    except StepError as error:
+        refusals += re.findall("would lose its gradient hook", str(error))
+print(json.dumps({"values": values, "refusals": refusals}))
+"""
+
 
 class InProject(unittest.TestCase):
     def setUp(self):
@@ -222,6 +247,12 @@ class Notebooks(InProject):
             return identity.parts
 
         self.assertEqual(describe(0, 1), describe(1, 0))
+
+    def test_a_class_keeps_the_order_of_its_updates_and_an_instance_never_loses_a_hook(self):
+        packed = self.python("-c", ORDERED)
+        self.assertEqual(packed["refusals"], ["would lose its gradient hook"] * 2)
+        code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
+        self.assertEqual([self.open(value, code) for value in packed["values"]], [list("gdza")] * 2)
 
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}

@@ -126,7 +126,7 @@ class Identity:
         if kind in (dict, types.MappingProxyType):
             return "dict", _list_items(value)
         if isinstance(value, Tensor):
-            return _describe_tensor(value), _without_names([kind, vars(value)])
+            return _describe_tensor(value), _without_names([kind, vars(value), *list_hooks(value)])
         if isinstance(value, nn.Module):
             return "module", _list_module(value)
         if kind is types.FunctionType:
@@ -198,6 +198,12 @@ class Identity:
         if isinstance(item, type):  # the classes that one decorator creates have the same qualified name
             return " ".join(f"{base.__module__}.{base.__qualname__} {base.__name__}" for base in item.__mro__)
         return getattr(item, "__qualname__", None) or repr(item)
+
+
+def list_hooks(tensor: Tensor) -> list[Any]:
+    """Returns the functions that a tensor calls in a backward pass."""
+    tables = (tensor._backward_hooks, tensor._post_accumulate_grad_hooks)
+    return [hook for table in tables for hook in (table or {}).values()]
 
 
 def stamp_files(texts: Iterable[str]) -> str:

@@ -34,7 +34,7 @@ from torch.nn.utils import parametrize
 
 from ._child import bundle, sources
 from ._child.errors import StepError, format_names
-from ._identity import Identity, stamp_files
+from ._identity import Identity, list_hooks, stamp_files
 from ._own_modules import OwnModules, read_version
 from ._program import Json
 from .data import Data
@@ -358,7 +358,10 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
                 return copyreg._reconstructor, arguments, vars(value), None, None, bundle.restore_parametrized
             if isinstance(value, types.FunctionType) and _is_compiled_here(value):
                 raise pickle.PicklingError(f"torch.compile has wrapped {value.__qualname__}")
-            return super().reducer_override(value)
+            if isinstance(value, torch.Tensor) and list_hooks(value):
+                raise pickle.PicklingError(f"a tensor of the shape {list(value.shape)} would lose its gradient hook")
+            reduced = super().reducer_override(value)
+            return _restore_order(value, reduced) if isinstance(value, type) else reduced
 
     # torch.save keeps views of one storage together, and torch.load can move them to the CPU.
     pickling = types.ModuleType("pickling")
@@ -370,6 +373,15 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
             f"{name} or its data can't be sent to the workers: {error}. Create such an object in the step's "
             "constructor or in its method load_data, and give the step's class, or its file: step='train.py:Step'"
         ) from error
+
+
+def _restore_order(kind: type, reduced: Any) -> Any:
+    """cloudpickle sorts the members of a class that no child can import. But their order is that of the updates."""
+    match reduced:
+        case (create, arguments, (dict() as members, slots), *rest):
+            ordered = {name: members[name] for name in vars(kind) if name in members}
+            return create, arguments, (ordered | members, slots), *rest
+    return reduced
 
 
 def _is_compiled_here(function: types.FunctionType) -> bool:
