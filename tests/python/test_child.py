@@ -131,6 +131,26 @@ class Warnings(ChildTest):
 
         self.assert_warns(Step, "G.unused")
 
+    def test_a_weight_without_a_term(self):
+        class Step(Base):
+            weights = {"mes": 0.1, "l1": 2}
+
+            def loss(self, x, y, batch):
+                return {"mse": super().loss(x, y, batch), "l1": self.G(x).abs()}
+
+        self.assert_warns(Step, "weights has mes, but")
+
+    def test_a_weight_that_an_optimizer_has_but_no_update(self):
+        class Step(Base):
+            def setup(self):
+                self.temperature = nn.Parameter(torch.ones(()))
+                self.base = nn.Parameter(torch.ones(()), requires_grad=False)
+
+            def create_optimizers(self):
+                return torch.optim.SGD(self.parameters(), 0.1)
+
+        self.assert_warns(Step, "an optimizer has temperature, but")
+
 
 class Forms(ChildTest):
     def test_a_wrong_form_is_refused(self):

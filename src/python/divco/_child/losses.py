@@ -45,6 +45,11 @@ class Losses:
     def get_weight(self, update: str, term: str) -> float:
         return self._weights.get(f"{update}_{term}", self._weights.get(term, 1.0))
 
+    def list_unused_weights(self) -> list[str]:
+        """Returns the names of the weights that belong to no term of the first calls."""
+        names = {name for update, terms in self._known.items() for term in terms for name in (term, f"{update}_{term}")}
+        return [name for name in self._weights if name not in names]
+
     def name_term(self, update: str, term: str) -> str:
         """Returns a term's name in curves. If that could be another term's, the update's name comes before it."""
         others = {name: terms for name, terms in self._known.items() if name != update}

@@ -71,6 +71,7 @@ class Step:
         afters: The names of the methods that follow each update.
         parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
         networks: The trained weights of each network that an update names.
+        unnamed: The weights that the user hasn't frozen, but that no update names.
     """
 
     def __init__(self, module: nn.Module, device: str, shards: int, precision: str):
@@ -87,6 +88,7 @@ class Step:
         self.parameters = _name(module.named_parameters(remove_duplicate=False), trained)
         self.networks = {network: self._list_weights(network) for network in trained}
         self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
+        self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
         self.buffers = self._list_buffers(trained)
         self._flags = {None: self._choose_flags(self.trained)}
         self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}

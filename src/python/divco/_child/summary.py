@@ -80,12 +80,19 @@ class Summary:
 
     def list_warnings(self, training: Training) -> list[str]:
         warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
+        if unused := training.losses.list_unused_weights():
+            warnings.append(
+                f"weights has {format_names(unused)}, but no update returns such a term in its first call; "
+                "unless one does later, correct the name"
+            )
         if training.step.shards > 1:
             warnings += self._check_shards(training)
         return warnings
 
     def _check_weights(self, training: Training) -> Iterator[str]:
         optimized = {name for entry in training.optimizers.entries for name in entry.weights}
+        if unnamed := sorted(optimized & training.step.unnamed):
+            yield f"an optimizer has {format_names(unnamed)}, but no @divco.update names them, so they stay as they are"
         for network, weights in training.step.networks.items():
             idle = [name for name in weights if name not in self._reached]
             if len(idle) == len(weights):
