@@ -30,6 +30,15 @@ public sealed class ContinuingTests
     }
 
     [Fact]
+    public void A_step_that_starts_again_with_other_workers_says_how_to_keep_its_steps()
+    {
+        var trial = new TrialSpec { Step = "vae.py:Step" };
+        var next = Create("new", trial);
+        next.Spec.Resources.Workers = 2;
+        Assert.Mentions(EarlierRun.Explain(next, [Create("old", trial)])!, "from step 0", "start_from: old/0");
+    }
+
+    [Fact]
     public void Work_that_goes_on_under_a_new_id_is_mentioned_under_both()
     {
         var old = Create("old", new TrialSpec());

@@ -75,10 +75,16 @@ internal static class EarlierRun
                 ? "its step has other code, weights or data"
                 : $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"
         ).ToList();
-        return changes.Count == 0
+        var reason = changes switch
+        {
+            [_, ..] => $"it differs from {old.Id}: {string.Join("; ", changes)}",
+            [] when sweep.Spec.Trial.HasStep =>
+                $"it's another sweep than {old.Id}, and a step's trials are never taken over",
+            [] => null,
+        };
+        return reason is null
             ? null
-            : $"{sweep.Id} trains from step 0, because it differs from {old.Id}: {string.Join("; ", changes)}\n"
-                + ResultReuse.SuggestStart(old.Status.Best);
+            : $"{sweep.Id} trains from step 0, because {reason}\n{ResultReuse.SuggestStart(old.Status.Best)}";
 
         static TrialSpec Select(TrialSpec trial) => new(ResultReuse.SelectTraining(trial)) { Dataset = trial.Dataset };
     }

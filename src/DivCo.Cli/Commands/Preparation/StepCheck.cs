@@ -77,14 +77,19 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
     {
         foreach (var (field, name) in GoalRules.MetricsOf(complete).Where(goal => !reported.Contains(goal.Name)))
         {
-            var advice =
-                name == MetricNames.ImageDistance
-                    ? $". For {name}, its method sample must return an image with the name and the shape of one in the batch"
-                    : NearestKey.Suggest(name, reported);
-            yield return new(
-                field,
-                $"the step doesn't report {name}; choose one of {string.Join(", ", reported)}{advice}"
-            );
+            var choice =
+                reported.Count == 0
+                    ? "it reports nothing"
+                    : $"choose one of {string.Join(", ", reported)}{NearestKey.Suggest(name, reported)}";
+            var advice = name switch
+            {
+                MetricNames.ImageDistance =>
+                    $". For {name}, its method sample must return an image with the name and the shape of one in the batch",
+                _ when name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
+                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward()",
+                _ => "",
+            };
+            yield return new(field, $"the step doesn't report {name}; {choice}{advice}");
         }
     }
 
