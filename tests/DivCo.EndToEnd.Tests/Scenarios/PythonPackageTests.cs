@@ -160,7 +160,8 @@ public sealed class PythonPackageTests
         Python.Require("pandas");
         await using var scenario = new Scenario();
         var tls = await scenario.Secure("submitter");
-        await scenario.Server("only", options: ["--tls", tls, "--tokens", scenario.TokenFile()]);
+        scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        await scenario.Server("only", options: ["--tls", tls, "--tokens", scenario.TokenFile(), "--allow-code"]);
         await Run(scenario, file, "Cluster");
     }
 
