@@ -41,19 +41,36 @@ internal sealed class CheckpointCleanup(
         );
 
     /// <summary>
-    /// Finds the intact checkpoints of a trial that the sweep doesn't list. A worker can crash between
+    /// Finds the checkpoints of a trial that the sweep doesn't list. A worker can crash between
     /// writing a checkpoint and reporting it, and the sweep's record can be older than the folder.
     /// </summary>
-    public Task<List<CheckpointEntry>> FindUnlisted(CoordinatorState state, int trial) =>
+    /// <returns>The intact ones, and those whose files differ from their manifest.</returns>
+    public Task<(List<CheckpointEntry> Intact, List<CheckpointEntry> Damaged)> FindUnlisted(
+        CoordinatorState state,
+        int trial
+    ) =>
         Task.Run(() =>
-            GetFolder(trial)
+        {
+            var names = GetFolder(trial)
                 .ListNames()
                 .Except(state.Trials[trial].Checkpoints.Select(entry => entry.Name))
-                .Where(name => !state.CheckpointsToDelete.Contains(new DroppedCheckpoint(trial, name)))
-                .Select(name => Read(state, trial, name, verifies: true))
-                .OfType<CheckpointEntry>()
-                .ToList()
-        );
+                .Where(name => !state.CheckpointsToDelete.Contains(new DroppedCheckpoint(trial, name)));
+            List<CheckpointEntry> intact = [];
+            List<CheckpointEntry> damaged = [];
+            foreach (var name in names)
+            {
+                if (Read(state, trial, name, verifies: true, out var fault) is { } entry)
+                {
+                    intact.Add(entry);
+                }
+                else if (fault == CheckpointFault.Damaged && Read(state, trial, name, verifies: false) is { } claimed)
+                {
+                    damaged.Add(claimed);
+                }
+            }
+
+            return (intact, damaged);
+        });
 
     /// <summary>Finds the succeeded trials whose last checkpoint isn't on disk as the record has it. Reads only the manifests.</summary>
     public Task<List<int>> FindLost(CoordinatorState state)
@@ -170,8 +187,18 @@ internal sealed class CheckpointCleanup(
 
     /// <param name="verifies">True to verify every byte, false to read only the manifest.</param>
     /// <returns>Null if the checkpoint is gone, damaged, of another trial or behind a link.</returns>
-    private CheckpointEntry? Read(CoordinatorState state, int trial, string name, bool verifies)
+    private CheckpointEntry? Read(CoordinatorState state, int trial, string name, bool verifies) =>
+        Read(state, trial, name, verifies, out _);
+
+    private CheckpointEntry? Read(
+        CoordinatorState state,
+        int trial,
+        string name,
+        bool verifies,
+        out CheckpointFault? fault
+    )
     {
+        fault = null;
         var folder = GetFolder(trial);
         var hash = TrialHash.Of(SweepPlan.Resolve(state.Spec!, state.Trials[trial]));
         try
@@ -182,6 +209,7 @@ internal sealed class CheckpointCleanup(
         }
         catch (Exception e) when (e is CheckpointException or OutsideFolderException)
         {
+            fault = (e as CheckpointException)?.Fault;
             return null;
         }
     }

@@ -399,7 +399,9 @@ internal sealed class CoordinatorGrain(
                 var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();
                 foreach (var index in ended)
                 {
-                    known = SweepPlan.AddUnlisted(known, index, await _removal.FindUnlisted(known, index));
+                    var (intact, damaged) = await _removal.FindUnlisted(known, index);
+                    known = SweepPlan.AddUnlisted(known, index, intact);
+                    known = SweepPlan.DropDamaged(known, index, damaged);
                 }
 
                 // Keep the sources of new trials before any later decision can drop them. If one is gone, its trial reports that.

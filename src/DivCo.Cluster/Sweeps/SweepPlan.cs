@@ -144,6 +144,26 @@ internal static class SweepPlan
         };
     }
 
+    /// <summary>
+    /// Drops damaged checkpoints of an ended trial that no worker has reported, as it would have dropped them after a report.
+    /// Those whose steps the trial hasn't trained again stay: parts of them may be all that is left of that work.
+    /// </summary>
+    public static CoordinatorState DropDamaged(CoordinatorState state, int index, IEnumerable<CheckpointEntry> damaged)
+    {
+        var trial = state.Trials[index];
+        var replaced = damaged
+            .Where(entry => entry.Epoch >= trial.FirstEpoch)
+            .Where(entry => trial.Checkpoints.Any(kept => kept.Epoch > entry.Epoch && kept.Step >= entry.Step))
+            .Select(entry => new DroppedCheckpoint(index, entry.Name))
+            .ToList();
+        return replaced.Count == 0
+            ? state
+            : state with
+            {
+                CheckpointsToDelete = [.. state.CheckpointsToDelete.Union(replaced)],
+            };
+    }
+
     public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial)
     {
         var resolved = Resolve(state.Spec!, trial);

@@ -149,6 +149,17 @@ public sealed class SweepPlanTests
     }
 
     [Fact]
+    public void A_damaged_checkpoint_is_dropped_only_after_its_steps_were_trained_again()
+    {
+        var report = Specs.Report(TrialPhase.Stopped, 1, Specs.Checkpoint(30, 3, epoch: 2));
+        var state = SweepPlan.ApplyReports(Begun(), new Dictionary<int, TrialReport> { [0] = report });
+        var replaced = Specs.Checkpoint(30, 3, epoch: 1);
+        var ahead = Specs.Checkpoint(40, 3, epoch: 1);
+        state = SweepPlan.DropDamaged(state, 0, [replaced, ahead]);
+        Assert.Equal([replaced.Name], state.CheckpointsToDelete.Select(dropped => dropped.Name));
+    }
+
+    [Fact]
     public void A_trial_that_knows_a_later_run_than_the_sweep_gets_a_new_one()
     {
         var report = Specs.Report(TrialPhase.Stopped, run: 3);
