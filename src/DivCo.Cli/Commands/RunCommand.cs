@@ -202,7 +202,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             {
                 var hasStarted = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
                 terminal.WriteInfo(
-                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {BuildContinueCommand(id)}"
+                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {DescribeContinuation(id)}"
                 );
             }
             else
@@ -222,7 +222,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                     ? ExitCode.Cancelled
                     : ExitCode.Failed,
                 servers.Failure is { } failure
-                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {BuildContinueCommand(id)}"
+                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {DescribeContinuation(id)}"
                     : $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
             );
         }
@@ -296,6 +296,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var findsSweep = arguments.GetValue(Arguments.Id) is not null || arguments.GetValue(Arguments.IdFromContent);
         return string.Join(' ', (findsSweep ? words : [.. words, "--id", id]).Select(Quote));
     }
+
+    /// <summary>Python finds its sweep by the content, and its user has never seen this command.</summary>
+    private string DescribeContinuation(string id) =>
+        arguments.GetValue(Arguments.IdFromContent) ? "repeat the same call" : BuildContinueCommand(id);
 
     /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
     private static string Quote(string word) =>
