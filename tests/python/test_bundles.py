@@ -137,6 +137,34 @@ for method in ("register_hook", "register_post_accumulate_grad_hook"):
 print(json.dumps({"values": values, "refusals": refusals}))
 """
 
+SETTINGS = """
+import types
+SCALE = 1
+UNUSED = 1
+OPTIONS = types.SimpleNamespace(rates={"G": 0.1})
+def activate(x):
+    return x
+class Sizes:
+    width = 2
+"""
+
+ASSIGNING = """
+import json, os, sys, divco, torch, settings
+from divco._packing import Request, pack
+
+class Step(torch.nn.Module):
+    @divco.update("G")
+    def fit(self, batch):
+        seen = os.environ.get("MARGIN"), os.getenv("SLURM_JOB_ID"), os.getenv("HUB_TOKEN")
+        return settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width), seen
+
+def halve(x):
+    return x / 2
+
+exec(sys.argv[1])
+print(json.dumps(vars(pack(Request(Step)))))
+"""
+
 
 class InProject(unittest.TestCase):
     def setUp(self):
@@ -253,6 +281,28 @@ class Notebooks(InProject):
         self.assertEqual(packed["refusals"], ["would lose its gradient hook"] * 2)
         code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
         self.assertEqual([self.open(value, code) for value in packed["values"]], [list("gdza")] * 2)
+
+    def test_a_value_that_the_caller_assigns_in_an_own_module_is_named(self):
+        (self.project / "settings.py").write_text(SETTINGS)
+
+        def list_warnings(assignments):
+            packed = self.python("-c", ASSIGNING, assignments)
+            return self.open(packed["value"], "bundle.create({}); result = bundle.list_warnings()")
+
+        self.assertEqual([], list_warnings("settings.UNUSED = 2"))
+        [warning] = list_warnings("settings.SCALE = 5; settings.OPTIONS.rates['G'] = 0.2; settings.activate = halve")
+        self.assertIn("settings.SCALE is 5 in your process, but 1 in the workers", warning)
+        self.assertIn("settings.OPTIONS.rates['G'] is 0.2", warning)
+        self.assertIn("settings.activate is __main__.halve", warning)
+        self.assertIn("settings.Sizes.width is 3", list_warnings("settings.Sizes.width = 3")[0])
+
+    def test_an_environment_variable_counts_unless_it_is_a_secret_or_describes_the_job(self):
+        (self.project / "settings.py").write_text(SETTINGS)
+        first = self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="1", HUB_TOKEN="1")
+        self.assertEqual(first, self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="2", HUB_TOKEN="2"))
+        changed = self.python("-c", ASSIGNING, "", MARGIN="2")
+        self.assertNotEqual(first["value"], changed["value"])
+        self.assertRegex(changed["remark"], " in the environment variable MARGIN$")
 
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}

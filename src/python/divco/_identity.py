@@ -42,6 +42,8 @@ class Identity:
         modules: The names of the modules that the objects use.
         texts: The short texts in the objects, and the paths in their code. They may name files or modules.
         words: The other texts in their code. They may name modules.
+        names: The names of the variables and attributes that the user's functions use.
+        environment: The texts in the user's functions that read environment variables.
         code_files: The files and cells of the user's functions.
         generators: The random generators in the objects. Their states don't count, because the trainer seeds them.
         imports_by_name: True if a function of the user calls one such as import_module.
@@ -52,6 +54,8 @@ class Identity:
         self.modules: set[str] = set()
         self.texts: set[str] = set()
         self.words: set[str] = set()
+        self.names: set[str] = set()
+        self.environment: set[str] = set()
         self.code_files: set[str] = set()
         self.generators: list[Any] = []
         self.imports_by_name = False
@@ -165,6 +169,10 @@ class Identity:
         self.modules.update(_list_imports(instructions))
         names = sorted({one.argval for one in instructions if one.opcode in dis.hasname})
         self.imports_by_name |= not DYNAMIC_IMPORTS.isdisjoint(names)
+        self.names.update(names)
+        if "environ" in names or "getenv" in names:
+            constants = [one.argval for one in instructions if one.opcode in dis.hasconst]
+            self.environment.update(constant for constant in constants if type(constant) is str)
         used = {one.argval for one in instructions if one.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
         for name in sorted(used & function.__globals__.keys() - {"__name__", "__file__"}):
             value = function.__globals__[name]

@@ -25,7 +25,7 @@ import time
 import traceback
 import types
 import zipfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
 import torch
@@ -34,6 +34,7 @@ from torch.nn.utils import parametrize
 
 from ._child import bundle, sources
 from ._child.errors import StepError, format_names
+from ._child.variables import describe_variables
 from ._identity import Identity, list_hooks, stamp_files
 from ._own_modules import OwnModules, read_version
 from ._program import Json
@@ -44,6 +45,10 @@ _MAX_BYTES = 4 << 30  # NetworkFields.MaxFileBytes
 _COMPARED_ROWS = 32
 _REPEATED_ROWS = 8
 _STARTED = time.time()
+
+# These say where a training runs. A job that continues it has other values.
+_PLACE_VARIABLES = ("CUDA_", "DIVCO_", "HOSTNAME", "LOCAL_RANK", "MASTER_", "RANK", "SLURM_", "TMPDIR", "WORLD_SIZE")
+_SECRET_WORDS = ("KEY", "PASSWORD", "SECRET", "TOKEN")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,6 +104,10 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             data = _find_data(request, step, name)
             identity = Identity(is_volatile=functools.partial(_is_volatile, began, _read_clocks()))
             parts = _describe(identity, request, target, step, data)
+            variables = describe_variables(
+                {*_list_own_modules()} - {"__main__"}, identity.names
+            )  # before rows fill any cache
+            parts |= _describe_data(data, is_callers=request.data is not None or step is request.step)
 
         own = OwnModules()
         loaded = _list_own_modules() if imported_files is not None else []
@@ -112,6 +121,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     versions = {library: read_version(library) for library in {"torch", *own.libraries}}
     parts |= {f"the version of {library}": version for library, version in versions.items() if version}
     parts |= {"the version of Python": bundle.PYTHON, "the working folder": folder}
+    parts |= _describe_environment(identity.environment)
     description = {
         "version": bundle.VERSION,
         "name": name,
@@ -119,11 +129,14 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         **_describe_goal(step, name),
     }
     contents = {"python": bundle.PYTHON, "folder": folder, "path": path, "module": module, "attribute": attribute}
+    if imported_files is None:  # otherwise, no code of a caller has run
+        contents["variables"] = {"names": sorted(identity.names), "values": variables}
     objects = (None if module else target, request.data)
     write = functools.partial(_write, description, contents, own, identity.code_files, objects)
 
     sha256 = store.find(description["identity"]) or store.add(description["identity"], write)
-    before = store.exchange_parts(_hash([name, folder, step is target, request.arguments]), parts)
+    script = getattr(sys.modules["__main__"], "__file__", None) if module is None else None
+    before = store.exchange_parts(_hash([name, folder, script, step is target, request.arguments]), parts)
     return Packed(f"{name}@sha256:{sha256}", _describe_changes(name, target, before, parts))
 
 
@@ -208,16 +221,28 @@ def _describe(identity: Identity, request: Request, target: Any, step: nn.Module
     parts["the files that arguments name"] = stamp_files(request.named_files)
     identity.add("step", step)
     identity.add("step", target)
-    parts |= identity.parts
+    return parts | identity.parts
 
-    # Reading may change a Dataset, for example fill its cache.
-    is_callers = request.data is not None or step is request.step
-    data = copy.deepcopy(data) if is_callers else data
+
+def _describe_data(data: Any, is_callers: bool) -> dict[str, str]:
+    """Returns the parts of the identity that come from rows."""
+    parts = {}
+    data = copy.deepcopy(data) if is_callers else data  # reading may change a Dataset, for example fill its cache
     splits = {"training": data.train, "held-out": data.held_out} if isinstance(data, Data) else {"training": data}
     for split, dataset in splits.items():
         if hasattr(dataset, "__len__") and not isinstance(dataset, torch.utils.data.IterableDataset):
             parts[f"the {split} rows"] = _describe_rows(dataset)
     return parts
+
+
+def _describe_environment(texts: Iterable[str]) -> dict[str, str]:
+    """Returns a digest of each environment variable that one of the texts names, except for places and secrets."""
+    return {
+        f"the environment variable {name}": _hash(os.environ[name])
+        for name in texts
+        if name in os.environ and not name.startswith(_PLACE_VARIABLES)
+        if not any(word in name for word in _SECRET_WORDS)
+    }
 
 
 def _describe_rows(dataset: Any) -> str:

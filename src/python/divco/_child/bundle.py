@@ -31,6 +31,7 @@ from torch.nn.utils import parametrize
 
 from .errors import StepError
 from .sources import BundledSources, is_own, remember_lines
+from .variables import compare_variables, describe_variables
 
 __all__ = ["Bundle", "is_own", "load"]
 
@@ -76,6 +77,13 @@ class Bundle:
         if target is None:
             target = import_target(self._contents["module"], self._contents["attribute"], self.name)
         return construct(target, arguments, self.name)
+
+    def list_warnings(self) -> list[str]:
+        """Returns warnings about what the caller has assigned in the own modules that are imported by now."""
+        if "variables" not in self._contents:
+            return []
+        packed = self._contents["variables"]
+        return compare_variables(packed["values"], describe_variables(self._contents["modules"], set(packed["names"])))
 
     def _install(self) -> None:
         contents = self._contents

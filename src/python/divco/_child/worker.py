@@ -74,7 +74,8 @@ class Worker:
         self.is_exact = is_exact
         self._summary = Summary()
         Switches(precision, is_exact)
-        module, data = _create(file, arguments, numbers, seed, device, needs_data=loaders is not None)
+        self._bundle = bundle.load(open(os.dup(file), "rb"))
+        module, data = _create(self._bundle, arguments, numbers, seed, device, needs_data=loaders is not None)
         self._switches = Switches(precision, is_exact)
         defaults = _set_numbers(module, numbers) | _read_defaults(module)
 
@@ -140,7 +141,7 @@ class Worker:
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
             "summary": summary.describe(training),
-            "warnings": summary.list_warnings(training),
+            "warnings": [*self._bundle.list_warnings(), *summary.list_warnings(training)],
             "proof": proof,
         }
 
@@ -305,11 +306,10 @@ class Worker:
 
 
 def _create(
-    file: int, arguments: Json, numbers: dict[str, float], seed: int, device: str, needs_data: bool
+    source: bundle.Bundle, arguments: Json, numbers: dict[str, float], seed: int, device: str, needs_data: bool
 ) -> tuple[nn.Module, Any]:
     """Returns the user's module, and its data if the trial needs them."""
     steps.trial_numbers.update(numbers)
-    source = bundle.load(open(os.dup(file), "rb"))
     Generators().seed(seed, "construction")
     if device == "cuda":
         torch.cuda.manual_seed(seed)  # takes effect when CUDA starts
