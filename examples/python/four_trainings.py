@@ -12,7 +12,8 @@ import sys
 import divco
 import PIL.Image
 import torch
-from divco.recipes import SuperResolution, Tokenizer, networks
+from divco import models
+from divco.recipes import SuperResolution, Tokenizer
 from torch import nn
 from torch.nn import functional as F
 
@@ -28,7 +29,7 @@ def upscaling():
     for split, names in photos.items():
         for name in names:
             write_tiles(PIL.Image.fromarray(getattr(skimage.data, name)()), name, f"photos/{split}")
-    step = SuperResolution(networks.Upscaler(scale=2, width=24, blocks=3))
+    step = SuperResolution(models.Upscaler(scale=2, width=24, blocks=3))
     return train("photos", step, steps=1500, model={"image_size": 48}, optimizer={"lr": 1e-3})
 
 
@@ -43,7 +44,7 @@ def write_tiles(photo, name, folder, side=96):
 
 def tokenizer():
     """Describes a garment by 8 x 8 of 128 codes."""
-    step = Tokenizer(networks.Encoder(channels=1, width=16), networks.Decoder(channels=1, width=16), codes=128)
+    step = Tokenizer(models.Encoder(channels=1, width=16), models.Decoder(channels=1, width=16), codes=128)
     return train({"dataset": {"name": "fashion-mnist"}}, step, steps=1000, optimizer={"lr": 2e-3})
 
 

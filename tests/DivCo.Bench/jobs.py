@@ -1,7 +1,7 @@
 """Times whole jobs of divco beside those of Optuna, torchrun and a PyTorch script, in turns. Prints JSON.
 
 Needs an idle machine, torchvision and Optuna, and the precompiled divco of a release or of the wheel.
-The images are packed beforehand. divco tests the networks anew in each job, unless you pass --remember.
+The images are packed beforehand. divco checks the step anew in each job, unless you pass --remember.
 """
 
 import argparse
@@ -71,9 +71,9 @@ class Job:
 
 
 def describe_sweep(photos, **fields):
-    networks = {name: os.path.abspath(f"{name}.pt2") for name in ("generator", "discriminator")}
-    common = {"name": "job", "dataset": {"name": "image-folder", "path": photos}, "model": networks}
-    plain = {"objective": "none", "extra_code": False, "checkpoint": {"every": peer.CHECKPOINT_EVERY}}
+    common = {"name": "job", "dataset": {"name": "image-folder", "path": photos}, "batch_size": peer.BATCH}
+    step = {"step": f"{os.path.abspath(peer.__file__)}:create_step", "optimizer": {"average": 0}}
+    plain = step | {"checkpoint": {"every": peer.CHECKPOINT_EVERY}}
     return json.dumps(common | plain | fields)
 
 
@@ -104,12 +104,12 @@ def time_kill(photos):
 
 def time_python(photos):
     job = Job(sys.executable, peer.__file__, "divco", photos)
-    ours = job.wait_for(1) - float((job.folder / "export-seconds").read_text())
+    ours = job.wait_for(1)
     job.finish()
     job = Job(sys.executable, peer.__file__, "script", photos)
     theirs = job.wait_for(1)
     job.finish()
-    return {"divco.run to the first step, without the export": (ours, theirs)}
+    return {"divco.run to the first step": (ours, theirs)}
 
 
 def main():
@@ -118,14 +118,13 @@ def main():
     parser.add_argument("photos", type=os.path.abspath, help="a folder with ten classes of 32 x 32 photos")
     parser.add_argument("--jobs", nargs="+", choices=jobs, default=jobs)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--remember", action="store_true", help="let divco use the tests of an earlier, untimed job")
+    parser.add_argument("--remember", action="store_true", help="let divco use the checks of an earlier, untimed job")
     options = parser.parse_args()
 
     measured = collections.defaultdict(list)
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
-        os.environ["DIVCO_CACHE"] = f"{folder}/cache"
-        subprocess.run([sys.executable, peer.__file__, "export", options.photos], check=True)
+        os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
         for source in (describe_sweep(options.photos), options.photos):
             Job(find_program(), "validate", source).finish()
         for name in options.jobs:

@@ -1,6 +1,6 @@
 """The programs that jobs.py times: a small conditional GAN in plain PyTorch, under Optuna and under torchrun.
 
-    jobs_peer.py export|optuna|study|ddp|script|divco PHOTOS
+    jobs_peer.py optuna|study|ddp|script|divco PHOTOS
 
 Each imports only what it needs, because imports are much of the time to the first step.
 """
@@ -8,7 +8,6 @@ Each imports only what it needs, because imports are much of the time to the fir
 import os
 import subprocess
 import sys
-import time
 
 CLASSES = 10
 LATENT_DIM = 100
@@ -49,6 +48,13 @@ def create_networks(width=32):
 
     torch.manual_seed(0)
     return Generator(), Discriminator()
+
+
+def create_step():
+    """Returns the same networks in divco's recipe."""
+    from divco.recipes import Classes
+
+    return Classes(*create_networks(), CLASSES, latent_dim=LATENT_DIM, adversarial="bce")
 
 
 def create_residual_networks():
@@ -111,16 +117,6 @@ def train(networks, photos, folder, steps, lr=2e-4):
     return loss.item()
 
 
-def run_export(photos):
-    import torch
-    from divco.networks import save_network
-
-    generator, discriminator = create_networks()
-    labels = torch.eye(CLASSES)[:4]
-    save_network(generator, (torch.randn(4, LATENT_DIM), labels), "generator.pt2")
-    save_network(discriminator, (torch.randn(4, 3, 32, 32), labels), "discriminator.pt2")
-
-
 def run_optuna(photos):
     one_thread = os.environ | {"OMP_NUM_THREADS": "1"}
     workers = [subprocess.Popen([sys.executable, __file__, "study", photos], env=one_thread) for _ in range(2)]
@@ -156,21 +152,10 @@ def run_script(photos):
 
 
 def run_divco(photos):
-    """Calls divco.run with the step of `run_script`, and writes the seconds of the export to a file."""
     import divco
-    from divco._modules import Exporter
 
-    def save_timed(*arguments):
-        start = time.monotonic()
-        files = save(*arguments)
-        with open("export-seconds", "w") as file:
-            print(time.monotonic() - start, file=file)
-        return files
-
-    save = Exporter.save
-    Exporter.save = save_timed
     generator, discriminator = create_residual_networks()
-    plain = {"objective": "none", "extra_code": False, "batch_size": BATCH}
+    plain = {"objective": "none", "batch_size": BATCH}
     divco.run(photos, generator=generator, discriminator=discriminator, steps=2, report_every=1, **plain)
 
 

@@ -22,23 +22,15 @@ import divco
 import torch
 from divco import models
 from divco._program import find_program
-from divco.recipes import SuperResolution
-from divco.recipes.networks import Upscaler
+from divco.recipes import Classes, Pairs, SuperResolution
 from processes import list_descendants
 from torch import nn
-from torchvision.utils import save_image
 
 STEPS = 8
 WARM_UP = 3
 INTERVAL = 200  # the default of checkpoint.every
 TURN = 20  # divco's steps between two measurements of PyTorch
 PATIENCE_SECONDS = 600
-PLAIN_GAN = [
-    "checkpoint.every=10000",
-    "objective=none",
-    "extra_code=false",
-    "model={generator: generator.pt2, discriminator: discriminator.pt2}",
-]
 
 
 def create_own():
@@ -46,16 +38,39 @@ def create_own():
     layers = []
     for inputs, outputs in ((3, 64), (64, 128), (128, 256)):
         layers += [nn.utils.spectral_norm(nn.Conv2d(inputs, outputs, 4, 2, 1)), nn.LeakyReLU(0.2)]
-    return SuperResolution(Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
+    return SuperResolution(models.Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
 
 
-def prepare_own(batch_size=4):
-    """Like the next two functions, it writes divco's files, and returns the trial's fields and PyTorch's step."""
-    step = create_own()
-    rows = [{"input": torch.rand(3, 32, 32), "target": torch.rand(3, 128, 128)} for _ in range(64)]
+def create_residual():
+    """The residual GAN on 32 pixels, at width 64."""
+    return Classes(models.ResidualGenerator(10, 32, 3, 64), models.ProjectionDiscriminator(10, 32, 3, 64), 10)
+
+
+def create_unet():
+    """The modulated U-Net on 256 pixels, at width 64."""
+    networks = models.ModulatedUNet(256, 3, 3, 64), models.PatchDiscriminator(3, 3, 64)
+    return Pairs(*networks, latent_dim=8, adversarial="lsgan")
+
+
+def draw_pair(input_side, target_side):
+    return {"input": torch.rand(3, input_side, input_side), "target": torch.rand(3, target_side, target_side)}
+
+
+CASES = {
+    "own": (create_own, 4, lambda _: draw_pair(32, 128)),
+    "residual": (create_residual, 16, lambda row: {"image": torch.rand(3, 32, 32), "label": row % 10}),
+    "unet": (create_unet, 1, lambda _: draw_pair(256, 256)),
+}
+
+
+def prepare(create, batch_size, draw_row):
+    """Writes divco's data. Returns the trial's fields, and a function that makes the same step in PyTorch."""
+    step = create()
+    rows = [draw_row(row) for row in range(64)]
     batch = torch.utils.data.default_collate(rows[:batch_size])
     divco.write_pack("rows", rows, held_out=1)
     optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network in (step.G, step.D)}
+    has_average = "average" in getattr(step, "optimizers", {}).get("G", {})
     averages = [weight.detach().clone() for weight in step.G.parameters()]
 
     def train():
@@ -64,65 +79,11 @@ def prepare_own(batch_size=4):
             network.requires_grad_(True).zero_grad()
             sum(step.weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
             optimizers[network].step()
-        with torch.no_grad():
-            torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
+        if has_average:
+            with torch.no_grad():
+                torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
 
-    return ["task=tensors", f"step={os.path.abspath(__file__)}:create_own", f"batch_size={batch_size}"], train
-
-
-def prepare_residual(batch_size=16):
-    """The residual GAN on 32 pixels, at width 64."""
-    models.save_residual_gan(".", 10, 32, 3, 64)
-    for label in range(10):
-        write_images(f"rows/{label}", 32, 32)
-    generator = models.ResidualGenerator(10, 32, 3, 64)
-    discriminator = models.ProjectionDiscriminator(10, 32, 3, 64)
-    update_generator, update_discriminator = map(create_update, (generator, discriminator))
-    reals = torch.randn(batch_size, 3, 32, 32).tanh()
-    labels = torch.eye(10)[torch.arange(batch_size) % 10]
-
-    def train():
-        fakes = generator(torch.randn(batch_size, 100), labels)
-        real, fake = (discriminator(images, labels)[0] for images in (reals, fakes.detach()))
-        update_discriminator((1 - real).relu().mean() + (1 + fake).relu().mean())
-        update_generator(-discriminator(fakes, labels)[0].mean())
-
-    return [*PLAIN_GAN, "adversarial=hinge", f"batch_size={batch_size}", "model.image_size=32"], train
-
-
-def prepare_unet():
-    """The modulated U-Net on one pair of 256 pixels, at width 64."""
-    models.save_modulated_unet(".", 256, 3, 3, 64)
-    write_images("rows/train", 256, 512)
-    generator = models.ModulatedUNet(256, 3, 3, 64)
-    discriminator = models.PatchDiscriminator(3, 3, 64)
-    update_generator, update_discriminator = map(create_update, (generator, discriminator))
-    reals, inputs = torch.randn(2, 1, 3, 256, 256).tanh()
-
-    def train():
-        fakes = generator(inputs, torch.randn(1, 8))
-        real, fake = (discriminator(images, inputs)[0] for images in (reals, fakes.detach()))
-        update_discriminator((real - 1).square().mean() + fake.square().mean())
-        update_generator((discriminator(fakes, inputs)[0] - 1).square().mean() + 10 * (fakes - reals).abs().mean())
-
-    return [*PLAIN_GAN, "task=paired", "batch_size=1", "model.image_size=256"], train
-
-
-def write_images(folder, height, width):
-    os.makedirs(folder)
-    for number in range(8):
-        save_image(torch.rand(3, height, width), f"{folder}/{number}.png")
-
-
-def create_update(network):
-    optimizer = torch.optim.Adam(network.parameters(), 2e-4, (0.5, 0.999), fused=True)
-
-    def update(loss):
-        optimizer.zero_grad()
-        loss.backward(inputs=list(network.parameters()))
-        optimizer.step()
-
-    return update
+    return ["task=tensors", f"step={os.path.abspath(__file__)}:{create.__name__}", f"batch_size={batch_size}"], train
 
 
 def measure_eager(train, steps):
@@ -210,8 +171,8 @@ def main(name, rounds=3):
     torch.set_num_threads(1)
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
-        fields, train = {"own": prepare_own, "residual": prepare_residual, "unet": prepare_unet}[name]()
-        run = Run(fields)
+        fields, train = prepare(*CASES[name])
+        run = Run(fields if name == "own" else [*fields, "checkpoint.every=10000"])
         try:
             run.measure(WARM_UP)
             measure_eager(train, WARM_UP)

@@ -32,8 +32,8 @@ MY_NETWORKS = """
 from functools import partial
 from divco import models
 
-Generator = partial(models.ResidualGenerator, 10, channels=1, width=2)
-Discriminator = partial(models.ProjectionDiscriminator, 10, channels=1, width=2)
+Generator = partial(models.ResidualGenerator, 2, width=2)
+Discriminator = partial(models.ProjectionDiscriminator, 2, width=2)
 """
 
 
@@ -89,7 +89,7 @@ class FirstHour(Guide):
     def test_own_networks(self):
         (self.folder / "my_networks.py").write_text(MY_NETWORKS)
         self.follow("docs/networks.md", until="Inputs and outputs")
-        self.assert_written("bags/*.png", "trained/generator.onnx")
+        self.assert_written("cats/image/*.png")
 
     def test_own_step(self):
         self.follow("docs/steps.md", until="One rule")

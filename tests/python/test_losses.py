@@ -6,9 +6,10 @@ PYTHONPATH=src/python python tests/python/test_losses.py
 import math
 import pathlib
 import unittest
+from unittest import mock
 
 import torch
-from divco import losses, recipes
+from divco import losses, models, recipes
 from divco.recipes import augmentation
 from divco.recipes.cycle import ImagePool
 from divco.recipes.tokenizer import Codebook
@@ -30,15 +31,18 @@ class AuthorsNetworks:
     def layer(self, name):
         return [self.tensors[f"weights.{name}.{part}"].requires_grad_() for part in ("weight", "bias")]
 
-    def judge(self, latents, labels, head):
-        labels = labels[:, :, None, None]
-        x = F.conv_transpose2d(torch.cat([latents[:, :, None, None], labels], 1), *self.layer("generator.layer1"))
+    def generate(self, latents, labels):
+        x = torch.cat([latents, labels], 1)[:, :, None, None]
+        x = F.conv_transpose2d(x, *self.layer("generator.layer1"))
         for number in (2, 3, 4):
             x = F.conv_transpose2d(x.relu(), *self.layer(f"generator.layer{number}"), 2, 1)
-        x = torch.cat([x.tanh(), labels.expand(-1, -1, 32, 32)], 1)
+        return x.tanh()
+
+    def judge(self, images, labels):
+        x = torch.cat([images, labels[:, :, None, None].expand(-1, -1, 32, 32)], 1)
         for number in (1, 2, 3):
             x = F.leaky_relu(F.conv2d(x, *self.layer(f"discriminator.layer{number}"), 2, 1), 0.2)
-        return F.conv2d(x, *self.layer(f"discriminator.{head}"))
+        return [F.conv2d(x, *self.layer(f"discriminator.{head}")) for head in ("layer4", "encoder_head")]
 
 
 class Seeded(unittest.TestCase):
@@ -47,23 +51,6 @@ class Seeded(unittest.TestCase):
 
 
 class Losses(Seeded):
-    def test_the_contrastive_loss_and_its_gradient_are_the_authors(self):
-        golden = load_file(GOLDEN)
-        networks = AuthorsNetworks(golden)
-        labels = golden["in.conditions"]
-        augmented, second = golden["in.latents"].split([48, 4])
-        contrastive = losses.Contrastive(normalize=False)
-        contrastive.augment = lambda _: augmented
-        contra = contrastive(lambda z, y: networks.judge(z, y, "encoder_head"), augmented[:4], labels).sum()
-        logits = networks.judge(torch.cat([augmented[:4], second]), labels.repeat(2, 1), "layer4")
-        (losses.Adversarial("bce").generator(logits).mean() + 0.5 * contra).backward()
-
-        assert_close(contra, golden["loss1.loss_contra"][0], rtol=1e-6, atol=0)
-        names = [name for name in golden if name.startswith("gradient1.")]
-        expected = torch.cat([golden[name].flatten() for name in names])
-        found = torch.cat([golden[name.replace("gradient1", "weights")].grad.flatten() for name in names])
-        self.assertLess((found - expected).norm() / expected.norm(), 1e-5)
-
     def test_cosines_are_divided_by_the_temperature(self):
         loss = losses.Contrastive(tau=0.5, negatives=1).compare(torch.tensor([[2.0, 0], [3, 0], [0, 4]]))
         assert_close(loss, torch.tensor([math.log(1 + math.exp(-2))]))
@@ -106,6 +93,140 @@ class Losses(Seeded):
         assert_close(found, torch.tensor([2.91595, 0.97038, 0.55818]), atol=2e-5, rtol=0)
         grey = torch.rand(2, 1, 32, 32)
         assert_close(perceptual(grey, grey.expand(-1, 3, -1, -1)), torch.zeros(2))
+
+
+class Translator(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.layer = nn.Conv2d(1 + 2, 1, 3, padding=1)
+
+    def forward(self, images, latents):
+        return self.layer(torch.cat([images, latents[:, :, None, None].expand(-1, -1, 4, 4)], 1)).tanh()
+
+
+class Critic(nn.Module):
+    def __init__(self, channels):
+        super().__init__()
+        self.first = nn.Conv2d(channels, 3, 3)
+        self.last = nn.Conv2d(3, 1, 2)
+
+    def describe(self, *images):
+        return self.first(torch.cat(images, 1)).tanh()
+
+    def forward(self, *images):
+        return self.last(self.describe(*images))
+
+
+def compute_equation_3(generator, describe, images, latents, tau):
+    """Returns DivCo's loss, one image at a time. `latents` is [query, positive and negatives, images, 2]."""
+    total = 0
+    for image, own in zip(images.split(1), latents.unbind(1)):
+        query, *others = (describe(generator(image, latent[None]), image).flatten() for latent in own)
+        scores = [torch.exp(query @ other / (query.norm() * other.norm() * tau)) for other in others]
+        total -= torch.log(scores[0] / sum(scores))
+    return total / len(images)
+
+
+class Terms(Seeded):
+    """Compares the recipes' terms and gradients with the authors' values, or with the formulas of the papers."""
+
+    def setUp(self):
+        super().setUp()
+        self.inputs, self.targets = torch.randn(2, 3, 1, 4, 4)
+        self.pair = {"input": self.inputs, "target": self.targets}
+
+    def spy(self, step):
+        """Returns a list that gets the latents of each contrastive term."""
+        drawn = []
+        augment = step.contrastive.augment
+
+        def note(queries):
+            latents = augment(queries)
+            drawn.append(latents.unflatten(0, (-1, len(queries))))
+            return latents
+
+        step.contrastive.augment = note
+        return drawn
+
+    def assert_same_term(self, found, expected, network):
+        assert_close(found.mean(), expected)
+        gradients = [torch.autograd.grad(term.mean(), list(network.parameters())) for term in (found, expected)]
+        assert_close(*gradients, rtol=1e-3, atol=1e-5)
+        self.assertGreater(gradients[0][0].norm(), 1e-2)
+
+    def test_classes_has_the_losses_and_gradients_of_the_authors(self):
+        golden = load_file(GOLDEN)
+        networks = AuthorsNetworks(golden)
+        calls = {"G": lambda _, *inputs: networks.generate(*inputs), "D": lambda _, *inputs: networks.judge(*inputs)}
+        augmented, second = golden["in.latents"].split([48, 4])
+        contrastive = losses.Contrastive(normalize=False, every=2)
+        contrastive.augment = lambda queries: torch.cat([queries, augmented[4:]])
+        classes = golden["in.conditions"].shape[1]
+        options = {"latent_dim": 16, "adversarial": "bce", "contrastive": contrastive, "calls": calls}
+        step = recipes.Classes(nn.Module(), nn.Module(), classes, **options)
+
+        # The authors judge a query and a second latent for each of four conditions. That's a batch of eight here.
+        latents = torch.stack([augmented[:4], second], 1).flatten(0, 1)
+        rows = {"image": golden["in.reals"], "label": golden["in.conditions"].argmax(1)}
+        batch = {name: tensor.repeat_interleave(2, 0) for name, tensor in rows.items()}
+        with mock.patch("torch.randn", return_value=latents):
+            d = step.d(batch)
+            g = step.g(batch)
+
+        # They add up the queries. The file has the weight 0.5 for that term.
+        assert_close(g["contra"].sum(), golden["loss1.loss_contra"][0], rtol=1e-6, atol=0)
+        totals = {"d": d["real"].mean() + d["fake"].mean(), "g": g["adv"].mean() + g["contra"].sum() / 2}
+        for update, (name, total) in enumerate(totals.items()):
+            assert_close(total, golden[f"loss{update}.loss_{name}"][0], rtol=1e-6, atol=0)
+            names = [name.partition(".")[2] for name in golden if name.startswith(f"gradient{update}.")]
+            found = torch.autograd.grad(total, [golden[f"weights.{name}"] for name in names])
+            expected = torch.cat([golden[f"gradient{update}.{name}"].flatten() for name in names])
+            self.assertLess((torch.cat([one.flatten() for one in found]) - expected).norm() / expected.norm(), 1e-5)
+
+    def test_pairs_compare_the_input_of_a_named_layer(self):
+        contrastive = losses.Contrastive(tau=0.1, radius=0.3, negatives=3)
+        step = recipes.Pairs(Translator(), Critic(2), latent_dim=2, contrastive=contrastive, features="last")
+        drawn = self.spy(step)
+        found = step.g(self.pair)["contra"]
+        self.assert_same_term(found, compute_equation_3(step.G, step.D.describe, self.inputs, drawn[0], 0.1), step.G)
+
+    def test_pairs_compare_the_results_of_an_encoder_in_evaluation(self):
+        encoder = nn.Sequential(nn.Conv2d(1, 3, 3), nn.Dropout())
+        contrastive = losses.Contrastive(tau=0.1, negatives=3)
+        step = recipes.Pairs(Translator(), Critic(2), latent_dim=2, contrastive=contrastive, encoder=encoder).train()
+        drawn = self.spy(step)
+        found = step.g(self.pair)["contra"]
+        expected = compute_equation_3(step.G, lambda image, _: encoder[0](image), self.inputs, drawn[0], 0.1)
+        self.assert_same_term(found, expected, step.G)
+
+    def test_two_domains_add_the_terms_of_both_directions(self):
+        there, back, for_a, for_b = Translator(), Translator(), Critic(1), Critic(1)
+        options = {"latent_dim": 2, "contrastive": losses.Contrastive(tau=0.1, negatives=3), "features": "last"}
+        step = recipes.Cycle(there, back, for_a, for_b, (1, 4, 4), **options)
+        drawn = self.spy(step)
+        found = step.g({"a": self.inputs, "b": self.targets})["contra"]
+        to_b = compute_equation_3(there, lambda image, _: for_b.describe(image), self.inputs, drawn[0], 0.1)
+        to_a = compute_equation_3(back, lambda image, _: for_a.describe(image), self.targets, drawn[1], 0.1)
+        self.assert_same_term(found, to_b + to_a, step.G)
+
+    def test_mode_seeking_is_the_inverse_slope_of_the_generator(self):
+        calls = {"G": lambda _, inputs, latents: inputs + 4 * latents[:, :, None, None]}
+        step = recipes.Pairs(nn.Module(), Critic(2), latent_dim=1, mode_seeking=True, calls=calls)
+        assert_close(step.g(self.pair)["ms"], torch.tensor(1 / 4.00001))
+
+    def test_r1_is_the_squared_slope_of_the_discriminator(self):
+        calls = {"D": lambda _, images, inputs: 3 * images.sum((1, 2, 3))}
+        step = recipes.Pairs(nn.Identity(), nn.Module(), r1=10, calls=calls)
+        assert_close(step.weights["r1"] * step.d(self.pair)["r1"], torch.full([3], 10 / 2 * 16 * 3**2))
+
+    def test_diff_augment_moves_an_input_with_its_image_and_keeps_labels(self):
+        inputs = torch.arange(1.0, 8 * 16 + 1).view(1, 1, 8, 16).repeat(500, 1, 1, 1)
+        labels = torch.eye(500)
+        images, moved, same = augmentation.diff_augment(torch.rand(500, 3, 8, 16), inputs, labels)
+        self.assertIs(same, labels)
+        self.assertTrue(torch.equal(images != 0, (moved != 0).expand_as(images)))
+        shifts = {int(shift) for shift in (moved - inputs)[moved != 0].unique()}
+        self.assertEqual(shifts, {16 * down + right for down in range(-1, 2) for right in range(-2, 3)})
 
 
 class RecipeParts(Seeded):
@@ -158,7 +279,7 @@ class RecipeParts(Seeded):
         self.assertEqual(found, [0] * 3 + [40] * 4 + [0] * 5)
 
     def test_styles_switch_once_in_nine_of_ten_rows(self):
-        step = recipes.StyleGAN2(recipes.networks.StyleGenerator(), None)
+        step = recipes.StyleGAN2(models.StyleGenerator(), None)
         switches = step.mix_styles({"image": torch.zeros(2000)}).diff(dim=1).any(2)
         self.assertEqual(switches.sum(1).max(), 1)
         assert_close(switches.float().mean(0), torch.full([3], 0.3), atol=0.04, rtol=0)

@@ -11,7 +11,6 @@ import plain_loop
 import step_peer
 import torch
 from divco import losses, models, recipes
-from divco.recipes import networks
 from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
 from test_child import for_each
 
@@ -48,12 +47,15 @@ def create_pairs():
         latent_dim=8,
         losses={"seen": losses.Perceptual(spade.Stages())},
         contrastive=losses.Contrastive(tau=0.01, negatives=2, every=2),
+        mode_seeking=True,
+        r1=1,
+        augment=True,
     )
     return step, draw_images("input", "target", side=16)
 
 
 def create_cycle():
-    generators = [networks.Translator(1, 4, blocks=1) for _ in "ab"]
+    generators = [models.Translator(1, 4, blocks=1) for _ in "ab"]
     discriminators = [models.PatchDiscriminator(1, 0, 4) for _ in "ab"]
     step = recipes.Cycle(*generators, *discriminators, (1, 16, 16), pool_size=3, identity=True, losses={"edges": edges})
     return step, draw_images("a", "b", side=16)
@@ -68,25 +70,25 @@ def create_diverse_cycle():
 
 
 def create_stylegan2():
-    step = recipes.StyleGAN2(networks.StyleGenerator(4, 8, width=4), networks.StyleDiscriminator(4, 8, width=4), 4)
+    step = recipes.StyleGAN2(models.StyleGenerator(4, 8, width=4), models.StyleDiscriminator(4, 8, width=4), 4)
     step.ada.probability.fill_(0.5)
     step.ada.images = divco.number("ada_images", 320)
     return step, draw_labelled(channels=3, side=8)
 
 
 def create_r3gan():
-    step = recipes.R3GAN(networks.R3Generator(0, 8, 1, 16), networks.R3Discriminator(0, 8, 1, 16), gamma=10)
+    step = recipes.R3GAN(models.R3Generator(0, 8, 1, 16), models.R3Discriminator(0, 8, 1, 16), gamma=10)
     return step, draw_images("image", side=8)
 
 
 def create_super_resolution():
-    step = recipes.SuperResolution(networks.Upscaler(2, 1, 4, blocks=1), models.PatchDiscriminator(1, 0, 4))
+    step = recipes.SuperResolution(models.Upscaler(2, 1, 4, blocks=1), models.PatchDiscriminator(1, 0, 4))
     return step, draw_images("input", side=8) | draw_images("target", side=16)
 
 
 def create_tokenizer():
     step = recipes.Tokenizer(
-        networks.Encoder(1, 4), networks.Decoder(1, 4), models.PatchDiscriminator(1, 0, 4), codes=16
+        models.Encoder(1, 4), models.Decoder(1, 4), models.PatchDiscriminator(1, 0, 4), codes=16
     )
     return step, draw_images("image", side=16)
 

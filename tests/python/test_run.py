@@ -20,7 +20,7 @@ import divco
 import numpy as np
 import PIL.Image
 import torch
-from divco import _modules, _program, metrics
+from divco import _program, metrics
 from torch import nn
 
 PNG = b"\x89PNG"
@@ -84,6 +84,7 @@ class InFolder(unittest.TestCase):
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(folder.name)
         os.environ["DIVCO_CACHE"] = f"{folder.name}/cache"
+        os.environ["DIVCO_STEPS"] = f"{folder.name}/steps"
         torch.manual_seed(0)
 
     def assert_trained(self, before, after):
@@ -105,100 +106,15 @@ class Budgets(InFolder):
                 divco.run("photos", generator=Generator(), discriminator=Discriminator(), progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
-    def test_networks_are_tested_once_in_one_process(self):
+    def test_the_program_starts_three_times(self):
         write_images("photos", "cats", "dogs", "owls")
-        self.assertEqual(self.count_processes(**SMALL), len(["shapes", "run", "the tests", "the server"]))
-        self.assertEqual(self.count_processes(**SMALL, seed=5), len(["shapes", "run", "the server"]))
+        self.assertEqual(self.count_processes(**SMALL), len(["shapes", "run", "the server"]))
 
-    def test_too_few_devices_are_refused_before_the_export(self):
+    def test_too_few_devices_are_refused_before_the_networks_are_packed(self):
         write_images("photos", "cats", "dogs", "owls")
         with self.assertRaisesRegex(divco.InputError, "resources.workers.*2.*cpu:1"):
             divco.run("photos", generator=Generator(), devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
         self.assertFalse(os.path.exists("results"))
-
-
-class ExampleInputs(InFolder):
-    def fit(self, generator, task="class_conditional", inputs=None):
-        """Returns a generator's settings with three classes of colour images, and the shapes of its inputs."""
-        if inputs is None:
-            inputs = {}
-        shapes = {
-            "task": task,
-            "image_size": [32, 32],
-            "channels": 3,
-            "input_channels": 3,
-            "latent_dim": 100,
-            "labels": 3,
-            "compares_features": True,
-            "given": [],
-        }
-        exporter = _modules.Exporter({"model.generator": generator}, inputs)
-        model = {path.removeprefix("model."): value for path, value in exporter.fit(shapes).items()}
-        return model or None, [list(tensor.shape[1:]) for tensor in exporter._calls["model.generator"].tensors]
-
-    def test_class_numbers_and_the_size_of_the_images(self):
-        self.assertEqual(self.fit(Generator()), ({"latent_dim": 7, "image_size": [16, 16]}, [[7], []]))
-
-    def test_labels_before_latents_although_either_order_would_run(self):
-        class LabelsFirst(Network):
-            def forward(self, labels, noise):
-                return self.layers[0](torch.cat([labels, noise], 1)).view(-1, 1, 32, 32)
-
-        self.assertEqual(self.fit(LabelsFirst(nn.Linear(13, 1024))), ({"latent_dim": 10, "channels": 1}, [[3], [10]]))
-
-    def test_a_single_input_is_only_latents_unless_the_generator_says_otherwise(self):
-        generator = nn.Sequential(nn.ConvTranspose2d(67, 3, 32))
-        self.assertEqual(self.fit(generator), ({"latent_dim": 67}, [[67, 1, 1]]))
-        generator.nz = 64
-        self.assertEqual(self.fit(generator), ({"latent_dim": 64}, [[67, 1, 1]]))
-
-    def test_a_deep_translator_without_latents_gets_larger_images(self):
-        deep = nn.Sequential(nn.Conv2d(3, 2, 128, 128), nn.ConvTranspose2d(2, 3, 128, 128))
-        self.assertEqual(self.fit(deep, "paired"), ({"latent_dim": 0, "image_size": [128, 128]}, [[3, 128, 128]]))
-
-    def test_a_translator_with_latents(self):
-        class Translator(Network):
-            def forward(self, image, z):
-                return self.layers[0](torch.cat([image, z[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
-
-        self.assertEqual(
-            self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired"), ({"latent_dim": 6}, [[3, 32, 32], [6]])
-        )
-
-    def test_other_inputs_need_an_example(self):
-        class Grid(Network):
-            def forward(self, z, y):
-                return (z @ torch.ones(9, 8))[:, None] + self.layers[0](y)[:, :, None, None]
-
-        with self.assertRaisesRegex(ValueError, "inputs={'generator'"):
-            self.fit(Grid(nn.Linear(3, 3)))
-        example = {"generator": (torch.ones(2, 8, 9), torch.ones(2, 3))}
-        self.assertEqual(self.fit(Grid(nn.Linear(3, 3)), inputs=example), ({"image_size": [8, 8]}, [[8, 9], [3]]))
-
-    def test_modules_and_the_random_state_stay_as_they_are(self):
-        generator = Generator().eval()
-        before = copy.deepcopy(generator.state_dict())
-        state = torch.get_rng_state()
-        self.fit(generator)
-        torch.testing.assert_close(generator.state_dict(), before, rtol=0, atol=0)
-        self.assertTrue(torch.equal(state, torch.get_rng_state()) and not generator.training)
-
-    def test_the_order_of_a_pair_follows_the_names_of_the_arguments(self):
-        orders = {
-            "condition, image": True,
-            "input, target": True,
-            "x, cond": False,
-            "fake, source": False,
-            "x, y": None,
-            "img_A, img_B": None,
-        }
-        for names, expected in orders.items():
-            module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
-            self.assertIs(_modules._takes_condition_first(module), expected, names)
-
-    def test_features_are_activations_and_not_labels(self):
-        call = _modules._Call((_modules._Input("", torch.ones(2, 3, 16, 16)), _modules._Input("", torch.ones(2, 3))))
-        self.assertEqual(_modules._find_last_layer(Discriminator(), call), "last")
 
 
 class FirstRun(InFolder):
@@ -307,7 +223,7 @@ class Tasks(InFolder):
         self.assertEqual(
             (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]), (PNG, PNG)
         )
-        self.assertIn("generator.safetensors", [file.name for file in sweep.export("exported")])
+        self.assertIn("G.safetensors", [file.name for file in sweep.export("exported")])
         self.assertRaisesRegex(ValueError, "mice", sweep.generate, condition="mice")
         self.assertRaises(LookupError, sweep.__getitem__, 2)
         trained = Generator(), Discriminator()
@@ -316,8 +232,6 @@ class Tasks(InFolder):
         self.assertLess((trained[0].linear.weight - generator.linear.weight).abs().max(), 0.01)
 
     def test_networks_without_labels_train_as_they_are_written(self):
-        from safetensors.torch import load_file
-
         generator = nn.Sequential(nn.ConvTranspose2d(20, 3, 16), nn.Tanh())
         discriminator = nn.Sequential(nn.Conv2d(3, 1, 16), nn.Sigmoid())
         generator.spare = nn.Parameter(torch.ones(1))
@@ -330,15 +244,12 @@ class Tasks(InFolder):
                 devices="cpu:1",
                 **SMALL,
             )
-        self.assertRegex(lines.getvalue(), "never get a gradient: spare")
+        self.assertRegex(lines.getvalue(), "G.spare get no gradient")
 
-        sweep.generate("generated", count=1)
-        sweep.best.load_into(generator)
-        latents = load_file("generated/latents.safetensors")["latents"]
-        self.assertEqual(latents.shape, (1, 20))
-        expected = (generator(latents[:, :, None, None])[0].detach().permute(1, 2, 0).numpy() + 1) * 127.5
-        (image,) = (file for file in pathlib.Path("generated").rglob("*.png") if file.stem != "grid")
-        np.testing.assert_allclose(np.asarray(PIL.Image.open(image)), expected, atol=1)
+        trained = copy.deepcopy(generator)
+        sweep.best.load_into(trained)
+        self.assert_trained(generator, trained)
+        self.assertEqual(sweep.generate("generated", count=1).png[:4], PNG)
 
     def test_pairs_with_an_own_metric_as_the_goal(self):
         generator = translator()
@@ -382,7 +293,7 @@ class Tasks(InFolder):
         # The generator learns only if the discriminator gets its images as `image`.
         self.assertGreater((trained[0].weight - generator[0].weight).abs().max(), 1e-6)
         self.assertNotIn("forward", vars(discriminator))
-        [chosen] = [line for line in lines.getvalue().splitlines() if "optimizer.average=" in line]
+        [chosen] = [line for line in lines.getvalue().splitlines() if "chosen by divco" in line]
         self.assertTrue("task=paired" in chosen and "shards" not in chosen and "steps" not in chosen, chosen)
 
     def test_two_domains_from_a_file_in_another_folder(self):
@@ -398,7 +309,7 @@ class Tasks(InFolder):
         )
         sweep = divco.run("project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
         self.assertEqual((sweep.id[:3], sweep.best.step), ("no-", 4))
-        self.assertRaisesRegex(ValueError, "docs/steps.md", divco.run, "project/sweep.yaml", generator=translator())
+        self.assertRaisesRegex(ValueError, "a_to_b, b_to_a", divco.run, "project/sweep.yaml", generator=translator())
         self.assertRaisesRegex(
             TypeError, "docs/steps.md", divco.run, "project/sweep.yaml", losses={"dark": Brightness()}
         )
@@ -407,7 +318,7 @@ class Tasks(InFolder):
 class Interruptions(InFolder):
     CALL = (
         """divco.run("photos", generator=Generator(), discriminator=Discriminator(), """
-        """devices="cpu:1", steps=500, batch_size=4, results={!r})"""
+        """devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
     )
 
     def interrupt(self, how):
@@ -433,7 +344,7 @@ class Interruptions(InFolder):
         self.assertEqual(self.interrupt(signal.SIGINT), -signal.SIGINT)
         [folder] = pathlib.Path("results").glob("photos-*")
         stopped = divco.Sweep(folder)[0]
-        self.assertTrue(stopped.state == "stopped" and 0 < stopped.step < 500 and stopped.weights_sha256)
+        self.assertTrue(stopped.state == "stopped" and 0 < stopped.step < 1000 and stopped.weights_sha256)
 
         # If its caller dies, the program stops the sweep by itself.
         self.assertEqual(self.interrupt(signal.SIGKILL), -signal.SIGKILL)

@@ -240,7 +240,7 @@ class Commands(InFolder):
         network = Restoring().G
         best.load_into(G=network)
         torch.testing.assert_close(network.state_dict(), load(best).G.state_dict(), atol=0, rtol=0)
-        self.assertRaisesRegex(ValueError, "whole step", best.load_into, network)
+        self.assertRaisesRegex(ValueError, "no discriminator.*whole step", best.load_into, network, network)
         self.assertRaisesRegex(ValueError, "no D.*are G", best.load_into, D=network)
 
         PIL.Image.new("RGB", (21, 13)).save("odd.png")

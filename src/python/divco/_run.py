@@ -12,12 +12,14 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
-from ._sweep import OWN_FILES, Sweep, follow
+from ._sweep import Sweep, follow
 
 if TYPE_CHECKING:
     from torch.nn import Module
     from torch.utils.data import Dataset
 
+    from ._own_networks import Settings
+    from ._packing import Request
     from .data import Data
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
@@ -49,8 +51,9 @@ def run(
     *,
     step: Module | Callable[..., Module] | str | None = None,
     arguments: Mapping[str, Any] | None = None,
-    generator: Module | None = None,
-    discriminator: Module | None = None,
+    generator: Module | tuple[Module, Module] | None = None,
+    discriminator: Module | tuple[Module, Module] | None = None,
+    encoder: Module | str | None = None,
     metrics: Mapping[str, Module] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
@@ -82,7 +85,10 @@ def run(
             The workers get an instance with its weights, and construct the others with the trial's seed.
         arguments: For the step's class or function: numbers, texts, booleans, and lists of these.
             Search them as "arguments.NAME" in `parameters`.
-        generator, discriminator: Your own networks in DivCo's step. By default, the built-in ones.
+        generator, discriminator: Your own networks, for the recipe of the data's task. See docs/networks.md.
+            Two domains need two of each: (a_to_b, b_to_a) and (for_a, for_b). If you leave one out, it comes from
+            `divco.models`. Without any network of yours, the built-in task trains.
+        encoder: Your own network whose features the contrastive term compares. A text sets the field of this name.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`.
@@ -91,10 +97,9 @@ def run(
             "maximize" or "minimize".
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal.
-        inputs: Example inputs with 2 rows or more, if `run` can't work them out: {"generator": (latents, labels)}.
-            For a metric, give the examples by name: {"mine": {"condition": labels}}.
-        features: For the discriminator; see `divco.networks.save_network`.
-            By default, the last linear layer or convolution.
+        inputs: Example inputs, if `run` can't work out their shapes: {"generator": (latents, labels)}.
+        features: The discriminator's layer whose input the contrastive term compares.
+            By default, its second result, or else the input of its last linear layer or convolution.
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
@@ -109,7 +114,7 @@ def run(
     Raises:
         InputError: The settings, the data, the step or the networks can't be trained.
             This ValueError lists all errors, also in its attribute `errors`.
-        ValueError: A module can't be exported.
+        ValueError: One of your networks can't be called.
         FileNotFoundError: `source` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
         RuntimeError: The sweep has failed, or can't continue.
@@ -126,34 +131,35 @@ def run(
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
 
+    if isinstance(encoder, str):
+        settings["encoder"] = encoder
+        encoder = None
+    networks = _drop_none({"generator": generator, "discriminator": discriminator, "encoder": encoder})
+    if step is not None and networks:
+        raise ValueError(f"step= has its own networks; remove {' and '.join(f'{role}=' for role in networks)}")
+    if not networks and (inputs or features):
+        raise ValueError("inputs= and features= describe generator= and discriminator=; give these, or remove them")
+    if networks:
+        from ._own_networks import Settings
+
+        own = Settings.translate(settings | _drop_none({"arguments": arguments}), parameters or {})
+        settings = own.fixed
+        parameters = own.searched or None
+        arguments = None
+
     has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
     described = _describe_python_data(step) if has_python_data else source
     directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
     given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
+    changes += [(f"metrics.{key}", metric) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
-    modules = _drop_none(
-        {
-            "model.generator": generator,
-            "model.discriminator": discriminator,
-            **{f"metrics.{key}.file": metric for key, metric in (metrics or {}).items()},
-        }
-    )
-    if step is not None and (modules or inputs or features):
-        raise ValueError(
-            "step= has its own networks and metrics; remove generator=, discriminator=, metrics=, inputs= and features="
-        )
     planned = [*sweep, *to_options(for_run=results if server is None else None)]
     if step is not None:
         data = source if has_python_data else None
         sweep += to_changes([("step", _pack_step(step, data, planned, has_python_data))])
-    elif modules:
-        from ._modules import Exporter
-
-        exporter = Exporter(modules, inputs or {})
-        sizes = exporter.fit(call("shapes", *planned, *to_options(missing=list(modules))))
-        files = exporter.save(results / OWN_FILES, features)
-        sweep += to_changes((sizes | files).items())
+    elif networks:
+        sweep += to_changes(_pack_networks(networks, inputs or {}, features, own, planned).items())
 
     sweep += to_options(trust_code=trust_code)
     if server is None:
@@ -185,8 +191,7 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
 
     from torch.nn import Module
 
-    from ._child.errors import StepError
-    from ._packing import Request, pack
+    from ._packing import Request
 
     if isinstance(step, str):
         file, _, attribute = step.rpartition(":")
@@ -200,8 +205,29 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
     trial = {"loads_data": has_python_data}
     if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
         trial = call("shapes", *sweep, *to_options(missing=["step"]))["step"]
+    return _pack(Request(step, data=data, **trial))
+
+
+def _pack_networks(
+    networks: Json, inputs: Mapping[str, Any], features: str | None, settings: Settings, sweep: list[str]
+) -> Json:
+    """Returns the field `step` for the user's networks, and the sizes that their generator needs."""
+    from ._borrowing import borrow
+    from ._own_networks import prepare
+    from ._packing import Request
+
+    shapes = call("shapes", *sweep, *to_options(missing=["step"]))
+    builder, sizes = prepare(networks, inputs, features, shapes, settings)
+    with borrow(*builder.list_modules()):
+        return sizes | {"step": _pack(Request(builder, **shapes["step"]))}
+
+
+def _pack(request: Request) -> str:
+    from ._child.errors import StepError
+    from ._packing import pack
+
     try:
-        packed = pack(Request(step, data=data, **trial))
+        packed = pack(request)
     except StepError as error:
         raise InputError(str(error), [Message("error", str(error), "trial.step")]) from error.__cause__
     if packed.remark:

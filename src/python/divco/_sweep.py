@@ -16,8 +16,7 @@ if TYPE_CHECKING:
     from pandas import DataFrame
     from torch.nn import Module
 
-OWN_FILES = ".divco/python"
-"""The folder, below the results, with the networks that this package exports."""
+    _Networks = Module | tuple[Module, Module]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -251,12 +250,11 @@ class Trial:
             for file in self._sweep._call("export", self._address(step), *to_options(output_dir=folder))["files"]
         ]
 
-    def load_into(self, *modules: Module, step: int | str | None = None, **networks: Module) -> None:
+    def load_into(self, *modules: _Networks, step: int | str | None = None, **networks: _Networks) -> None:
         """Loads the trained weights into modules of the classes that you trained.
 
-        For DivCo's step, write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`.
-        For your own, give the whole
-        step, or networks by their names in it: `load_into(Upscaling())` or `load_into(G=module)`.
+        Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
+        For your own step, give the whole step, or networks by their names in it: `load_into(G=module)`.
         A network with a running average gets the averaged weights, which also made the pictures.
         A step's frozen tensors and extra state stay as they are. If the frozen ones differ from those of the training,
         you get a warning.

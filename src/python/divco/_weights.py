@@ -6,6 +6,7 @@ import json
 import pathlib
 import warnings
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -13,35 +14,56 @@ from torch import Tensor, nn
 from ._child import tensors
 from ._child.errors import format_names
 from ._program import Json
+from .steps import Update
 
 _OWN_TENSORS = "step.own"
 _FROZEN = "frozen.json"
-_IN_ORDER = ("generator", "discriminator")
+_IN_RECIPES = {"generator": "G", "discriminator": "D"}
 
 
-def load_export(trial: str, export: Json, modules: Sequence[nn.Module], networks: Mapping[str, nn.Module]) -> None:
+def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapping[str, Any]) -> None:
     """See `Trial.load_into`. `export` is the result of the command."""
     paths = [pathlib.Path(file) for file in export["files"]]
     files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
     known = ", ".join(name for name in files if name != _OWN_TENSORS)
-    has_step = export.get("frozen") is not None
-    most = 1 if has_step else len(_IN_ORDER)
-    if len(modules) > most or not (modules or networks):
-        raise ValueError(f"give each module with the name of its network; those of {trial} are {known}")
-    if unknown := networks.keys() - files.keys():
-        raise ValueError(f"{trial} has no {' and no '.join(sorted(unknown))}; its networks are {known}")
-
-    if not has_step:
-        for name, module in (dict(zip(_IN_ORDER, modules)) | dict(networks)).items():
-            _load_floats(module, _read_file(files[name]))
-        return
-
     frozen = next((json.loads(file.read_text()) for file in paths if file.name == _FROZEN), {})
-    for step in modules:
-        _load(trial, step, _read_step(step, files), frozen)
-    for name, module in networks.items():
-        own = {key.partition(".")[2]: checksum for key, checksum in frozen.items() if key.startswith(f"{name}.")}
-        _load(trial, module, _read_file(files[name]), own)
+    has_step = export.get("frozen") is not None
+    if has_step and len(modules) == 1 and _is_step(modules[0]):
+        _load(trial, modules[0], _read_step(modules[0], files), frozen)
+        modules = []
+    elif len(modules) > len(_IN_RECIPES) or not (modules or networks):
+        raise ValueError(f"give each module with the name of its network; those of {trial} are {known}")
+
+    named = dict(zip(_IN_RECIPES, modules)) | dict(networks)
+    stems = {name: name if name in files else _IN_RECIPES.get(name) for name in named}
+    if unknown := [name for name, stem in stems.items() if stem not in files]:
+        raise ValueError(
+            f"{trial} has no {' and no '.join(unknown)}; its networks are {known}. "
+            "Give the whole step, or a network by name: load_into(NAME=module)"
+        )
+    for name, stem in stems.items():
+        stored = _read_file(files[stem])
+        module = _join(name, named[name], stored)
+        if has_step:
+            own = {key.partition(".")[2]: checksum for key, checksum in frozen.items() if key.startswith(f"{stem}.")}
+            _load(trial, module, stored, own)
+        else:
+            module.load_state_dict(stored)
+
+
+def _is_step(module: Any) -> bool:
+    members = [value for owner in (module, *type(module).__mro__) for value in getattr(owner, "__dict__", {}).values()]
+    return any(isinstance(getattr(member, "divco_method", None), Update) for member in members)
+
+
+def _join(name: str, given: Any, stored: Mapping[str, Tensor]) -> nn.Module:
+    """Turns the networks of two domains into one module, as `Cycle` has them. Returns a single one as it is."""
+    if isinstance(given, nn.Module):
+        return given
+    parts = sorted({key.partition(".")[0] for key in stored})
+    if len(parts) != len(given):
+        raise ValueError(f"{name}: expected a module, or one for each of {format_names(parts)}; found {len(given)}")
+    return nn.ModuleDict(dict(zip(parts, given)))
 
 
 def _read_step(step: nn.Module, files: Mapping[str, pathlib.Path]) -> dict[str, Tensor]:
@@ -86,15 +108,6 @@ def _load(trial: str, module: nn.Module, stored: Mapping[str, Tensor], frozen: M
 def _drop_wrappers(key: str) -> str:
     """Returns a key as exports have it, without the part that torch.compile adds."""
     return key.replace("_orig_mod.", "")
-
-
-def _load_floats(module: nn.Module, state: dict[str, Tensor]) -> None:
-    # The files of a built-in task have only float32, so keep the digits of wider constants.
-    for key, own in module.state_dict().items():
-        is_wide = key in state and own.dtype in (torch.float64, torch.int64, torch.int32)
-        if is_wide and torch.equal(own.float().cpu(), state[key].cpu()):
-            state[key] = own
-    module.load_state_dict(state)
 
 
 def _read_file(path: pathlib.Path) -> dict[str, Tensor]:

@@ -11,7 +11,7 @@ from torch.nn import functional as F
 from ._resnet import ResNet18
 from .steps import number
 
-__all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "squared_gradient"]
+__all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "mode_seeking", "squared_gradient"]
 
 
 class Contrastive(nn.Module):
@@ -84,6 +84,15 @@ def _draw_normal_outside(low: Tensor, high: Tensor) -> Tensor:
 
     # In the tails, rounding can move a number into the interval.
     return torch.where(is_below, normal.minimum(low), normal.maximum(high))
+
+
+def mode_seeking(images: Tensor, other_images: Tensor, latents: Tensor, other_latents: Tensor) -> Tensor:
+    """Returns the loss of MSGAN (Mao et al., CVPR 2019), a scalar, for two images of each condition and their latents.
+
+    It's 1 / (r + 1e-5). r is the mean absolute difference of the images, divided by that of the latents.
+    """
+    ratio = F.l1_loss(images, other_images) / F.l1_loss(latents, other_latents)
+    return 1 / (ratio + 1e-5)
 
 
 class Adversarial:

@@ -1,92 +1,39 @@
-"""Two newer GANs as PyTorch modules, ready to export and train. They need PyTorch 2.10 or newer.
+"""Small networks to start from, for the recipes and for `divco.run(folder, generator=...)`. See docs/recipes.md.
 
     from divco import models
 
-    models.save_residual_gan("networks", classes=10, image_size=32)     # for task: class_conditional
-    models.save_modulated_unet("networks", image_size=64)               # for task: paired
+    generator = models.ResidualGenerator(classes=10, image_size=32)
 
-Each function writes generator.pt2 and discriminator.pt2. docs/networks.md shows the sweep file.
+Images are [rows, channels, H, W] in [-1, 1]. Labels are [rows, classes], or None if `classes` is 0.
+An `image_size` has at least 8 pixels. The networks of StyleGAN2 and R3GAN need a power of two. Others raise ValueError.
 """
 
-import os
-import pathlib
+import math
 
 import torch
 from torch import Tensor, nn
-from torch.nn import functional
+from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-from .networks import save_network
-
 __all__ = [
+    "Decoder",
+    "Encoder",
     "ModulatedUNet",
     "PatchDiscriminator",
     "ProjectionDiscriminator",
+    "R3Discriminator",
+    "R3Generator",
     "ResidualGenerator",
-    "save_modulated_unet",
-    "save_residual_gan",
+    "StyleDiscriminator",
+    "StyleGenerator",
+    "Translator",
+    "Upscaler",
 ]
 
 ImageSize = int | tuple[int, int]
 """The side of a square in pixels, or height and width."""
 
 _SLOPE = 0.2
-
-
-def save_residual_gan(
-    folder: str | os.PathLike,
-    classes: int,
-    image_size: ImageSize = 32,
-    channels: int = 3,
-    width: int = 32,
-    latent_dim: int = 100,
-) -> None:
-    """Writes a `ResidualGenerator` and a `ProjectionDiscriminator` with random weights to generator.pt2 and
-    discriminator.pt2 in `folder`.
-
-    `image_size`, `channels` and `latent_dim` must equal the fields of `model` in the sweep file.
-    `classes` is the number of classes or attributes.
-    Creates the folder, and replaces files of these names. Raises ValueError if a side is shorter than 8 pixels.
-    """
-    labels = functional.one_hot(torch.arange(4) % classes, classes).float()
-    _save(
-        folder,
-        generator=(
-            ResidualGenerator(classes, image_size, channels, width, latent_dim),
-            (torch.randn(4, latent_dim), labels),
-        ),
-        discriminator=(
-            ProjectionDiscriminator(classes, image_size, channels, width),
-            (_example(channels, image_size), labels),
-        ),
-    )
-
-
-def save_modulated_unet(
-    folder: str | os.PathLike,
-    image_size: ImageSize = 32,
-    channels: int = 3,
-    input_channels: int | None = None,
-    width: int = 32,
-    latent_dim: int = 8,
-) -> None:
-    """Writes a `ModulatedUNet` and a `PatchDiscriminator` with random weights to generator.pt2 and discriminator.pt2 in
-    `folder`.
-
-    `image_size`, `channels`, `input_channels` (default: `channels`) and `latent_dim` must equal the fields of `model`
-    in the sweep file.
-    Creates the folder, and replaces files of these names. Raises ValueError if a side is shorter than 8 pixels.
-    """
-    input_channels = input_channels or channels
-    inputs = _example(input_channels, image_size)
-    _save(
-        folder,
-        generator=(
-            ModulatedUNet(image_size, channels, input_channels, width, latent_dim),
-            (inputs, torch.randn(4, latent_dim)),
-        ),
-        discriminator=(PatchDiscriminator(channels, input_channels, width), (_example(channels, image_size), inputs)),
-    )
 
 
 class ResidualGenerator(nn.Module):
@@ -184,11 +131,11 @@ class ModulatedUNet(nn.Module):
         skips = []
         for layer in self.down:
             skips.append(x)
-            x = functional.leaky_relu(layer(x), _SLOPE)
+            x = F.leaky_relu(layer(x), _SLOPE)
         for layer, style in zip(self.up, self.styles):
             skip = skips.pop()
             x = layer(x, output_size=skip.shape[2:])
-            x = style(functional.group_norm(x, layer.out_channels), latents).relu()
+            x = style(F.group_norm(x, layer.out_channels), latents).relu()
             if skips:
                 x = torch.cat([x, skip], 1)
         return self.to_image(x).tanh()
@@ -216,8 +163,151 @@ class PatchDiscriminator(nn.Module):
         """
         x = images if inputs is None else torch.cat([images, inputs], 1)
         for layer in self.layers:
-            x = functional.leaky_relu(layer(x), _SLOPE)
+            x = F.leaky_relu(layer(x), _SLOPE)
         return self.logits(x), x
+
+
+class Translator(nn.Sequential):
+    """A residual generator like CycleGAN's, without latents. Height and width must be multiples of 4."""
+
+    def __init__(self, channels=3, width=32, blocks=4):
+        def normed(inputs, side=3, stride=1):
+            layer = nn.Conv2d(inputs, width, side, stride, side // 2, bias=False)
+            return nn.Sequential(layer, nn.InstanceNorm2d(width))
+
+        super().__init__(normed(channels, 7), nn.ReLU())
+        for _ in range(2):
+            self.extend([normed(width, stride=2), nn.ReLU()])
+        self.extend(_Residual(normed(width), nn.ReLU(), normed(width)) for _ in range(blocks))
+        for _ in range(2):
+            self.extend([nn.Upsample(scale_factor=2), normed(width), nn.ReLU()])
+        self.extend([nn.Conv2d(width, channels, 7, padding=3), nn.Tanh()])
+
+
+class Upscaler(nn.Module):
+    """Residual blocks without norms (Lim et al., 2017). They add detail to a bicubic enlargement by `scale`."""
+
+    def __init__(self, scale=2, channels=3, width=32, blocks=4):
+        super().__init__()
+        self.scale = scale
+        self.body = nn.Sequential(_convolution(channels, width), *(_plain_block(width) for _ in range(blocks)))
+        self.body.apply(_keep_variance)
+        self.detail = _convolution(width, channels * scale**2)
+        nn.init.zeros_(self.detail.weight)
+
+    def forward(self, images):
+        detail = F.pixel_shuffle(self.detail(self.body(images)), self.scale)
+        return F.interpolate(images, scale_factor=self.scale, mode="bicubic") + 0.1 * detail
+
+
+class Encoder(nn.Sequential):
+    """A tokenizer's encoder. It returns `code_dim` maps, with height and width halved `halvings` times."""
+
+    def __init__(self, channels=3, width=32, code_dim=8, halvings=2):
+        super().__init__(_convolution(channels, width))
+        for _ in range(halvings):
+            self.extend([nn.Conv2d(width, width, 4, 2, 1), _plain_block(width)])
+        self.append(nn.Conv2d(width, code_dim, 1))
+        self.apply(_keep_variance)
+
+
+class Decoder(nn.Sequential):
+    """The decoder for an `Encoder` with the same arguments."""
+
+    def __init__(self, channels=3, width=32, code_dim=8, halvings=2):
+        super().__init__(_convolution(code_dim, width))
+        for _ in range(halvings):
+            self.extend([_plain_block(width), nn.ConvTranspose2d(width, width, 4, 2, 1), nn.LeakyReLU(0.2)])
+        self.apply(_keep_variance)
+        self.append(_convolution(width, channels))
+
+
+class StyleGenerator(nn.Module):
+    """StyleGAN2's generator with skip connections, two mapping layers, and one convolution for each size."""
+
+    def __init__(self, classes=0, image_size=32, channels=3, width=32, latent_dim=64):
+        super().__init__()
+        sizes = _count_doublings(image_size) + 1
+        self.to_hidden = _Equalised(latent_dim + classes, latent_dim, rate=0.01)
+        self.to_style = _Equalised(latent_dim, latent_dim, rate=0.01)
+        self.constant = nn.Parameter(torch.randn(1, width, 4, 4))
+        self.blocks = nn.ModuleList(_StyleBlock(latent_dim, width, channels) for _ in range(sizes))
+
+    def mapping(self, latents, labels=None):
+        """Returns a style for each block, [rows, blocks, latent_dim], for latents [rows, latent_dim]."""
+        parts = [latents] if labels is None else [latents, labels]
+        x = torch.cat([F.normalize(part) for part in parts], 1) * math.sqrt(latents.shape[1])
+        style = _activate(self.to_style(_activate(self.to_hidden(x))))
+        return style[:, None].repeat(1, len(self.blocks), 1)
+
+    def synthesis(self, styles):
+        """Returns the images of styles. They aren't clamped to [-1, 1]."""
+        x, images = self.blocks[0](self.constant, styles[:, 0])
+        for level in range(1, len(self.blocks)):
+            x, detail = self.blocks[level](_enlarge(x), styles[:, level])
+            images = _enlarge(images) + detail
+        return images
+
+    def forward(self, latents, labels=None):
+        return self.synthesis(self.mapping(latents, labels))
+
+
+class StyleDiscriminator(nn.Module):
+    """StyleGAN2's residual discriminator, with minibatch deviation in groups of up to 4. It returns logits [rows]."""
+
+    def __init__(self, classes=0, image_size=32, channels=3, width=32):
+        super().__init__()
+        halvings = range(_count_doublings(image_size))
+        self.first = _Equalised(channels, width, 1, 1)
+        self.before = nn.ModuleList(_Equalised(width, width, 3, 3) for _ in halvings)
+        self.after = nn.ModuleList(_Equalised(width, width, 3, 3) for _ in halvings)
+        self.last = _Equalised(width + 1, width, 3, 3)
+        self.logits = _Equalised(width * 4 * 4, 1 + classes)
+
+    def forward(self, images, labels=None):
+        x = _activate(self.first(images))
+        for before, after in zip(self.before, self.after):
+            y = F.avg_pool2d(_activate(before(x)), 2)
+            x = (F.avg_pool2d(x, 2) + _activate(after(y))) / math.sqrt(2)
+        group = math.gcd(len(x), 4)
+        variance = x.unflatten(0, (group, -1)).var(0, correction=0)
+        deviation = (variance + 1e-8).sqrt().mean((1, 2, 3), keepdim=True)
+        x = _activate(self.last(torch.cat([x, deviation.repeat(group, 1, 4, 4)], 1)))
+        return _project(self.logits(x.flatten(1)), labels)
+
+
+class R3Generator(nn.Module):
+    """R3GAN's generator, with one block for each size. It has no norms, and its images aren't clamped to [-1, 1]."""
+
+    def __init__(self, classes=0, image_size=32, channels=3, width=32, latent_dim=64):
+        super().__init__()
+        self.basis = nn.Parameter(torch.randn(width, 4, 4))
+        self.gains = nn.Linear(latent_dim + classes, width, bias=False)
+        self.blocks = nn.ModuleList(_inverted_block(width) for _ in range(_count_doublings(image_size) + 1))
+        self.to_image = nn.Conv2d(width, channels, 1)
+
+    def forward(self, latents, labels=None):
+        inputs = latents if labels is None else torch.cat([latents, labels * math.sqrt(latents.shape[1])], 1)
+        first, *others = self.blocks
+        x = first(self.basis * self.gains(inputs)[:, :, None, None])
+        for block in others:
+            x = block(_enlarge(x))
+        return self.to_image(x)
+
+
+class R3Discriminator(nn.Module):
+    """The mirror image of `R3Generator`. It returns logits [rows]."""
+
+    def __init__(self, classes=0, image_size=32, channels=3, width=32):
+        super().__init__()
+        self.body = nn.Sequential(nn.Conv2d(channels, width, 1), _inverted_block(width))
+        for _ in range(_count_doublings(image_size)):
+            self.body.extend([nn.AvgPool2d(2), _inverted_block(width)])
+        self.basis = nn.Conv2d(width, width, 4, groups=width, bias=False)
+        self.logits = nn.Linear(width, 1 + classes, bias=False)
+
+    def forward(self, images, labels=None):
+        return _project(self.logits(self.basis(self.body(images)).flatten(1)), labels)
 
 
 class _Modulation(nn.Module):
@@ -245,9 +335,9 @@ class _UpBlock(nn.Module):
         self.shortcut = nn.Conv2d(inputs, outputs, 1, bias=False)
 
     def forward(self, x: Tensor, labels: Tensor) -> Tensor:
-        y = self.conv1(functional.interpolate(self.class1(self.norm1(x), labels).relu(), self.size))
+        y = self.conv1(F.interpolate(self.class1(self.norm1(x), labels).relu(), self.size))
         y = self.conv2(self.class2(self.norm2(y), labels).relu())
-        return y + functional.interpolate(self.shortcut(x), self.size)
+        return y + F.interpolate(self.shortcut(x), self.size)
 
 
 class _DownBlock(nn.Module):
@@ -258,8 +348,8 @@ class _DownBlock(nn.Module):
         self.shortcut = spectral_norm(nn.Conv2d(inputs, outputs, 1, bias=False))
 
     def forward(self, x: Tensor) -> Tensor:
-        y = functional.avg_pool2d(self.conv2(functional.leaky_relu(self.conv1(x), _SLOPE)), 2)
-        return functional.leaky_relu(y + self.shortcut(functional.avg_pool2d(x, 2)), _SLOPE)
+        y = F.avg_pool2d(self.conv2(F.leaky_relu(self.conv1(x), _SLOPE)), 2)
+        return F.leaky_relu(y + self.shortcut(F.avg_pool2d(x, 2)), _SLOPE)
 
 
 def _maps(width: int, level: int) -> int:
@@ -274,11 +364,89 @@ def _sizes(image_size: ImageSize) -> list[tuple[int, int]]:
     return [(rows >> level, columns >> level) for level in range(min(rows, columns).bit_length() - 2)]
 
 
-def _example(channels: int, image_size: ImageSize) -> Tensor:
-    return torch.randn(4, channels, *_sizes(image_size)[0]).tanh()
+class _Residual(nn.Sequential):
+    def forward(self, x):
+        return x + super().forward(x)
 
 
-def _save(folder: str | os.PathLike, **networks: tuple[nn.Module, tuple[Tensor, ...]]) -> None:
-    pathlib.Path(folder).mkdir(parents=True, exist_ok=True)
-    for name, (network, inputs) in networks.items():
-        save_network(network, inputs, pathlib.Path(folder, f"{name}.pt2"))
+class _Equalised(nn.Module):
+    """A linear layer or a convolution whose weights are scaled in each call. `rate` scales its learning rate."""
+
+    def __init__(self, inputs, outputs, *kernel, rate=1.0):
+        super().__init__()
+        self.weight = nn.Parameter(torch.randn(outputs, inputs, *kernel) / rate)
+        self.bias = nn.Parameter(torch.zeros(outputs))
+        self.rate = rate
+        self.gain = rate / math.sqrt(inputs * math.prod(kernel))
+
+    def forward(self, x):
+        weight = self.weight * self.gain
+        bias = self.bias * self.rate
+        if weight.dim() == 2:
+            return F.linear(x, weight, bias)
+        return F.conv2d(x, weight, bias, padding=weight.shape[2] // 2)
+
+
+class _StyleBlock(nn.Module):
+    """A modulated convolution with noise, and its part of the image. It scales the maps instead of the weights."""
+
+    def __init__(self, latent_dim, width, channels):
+        super().__init__()
+        self.to_scales = _Equalised(latent_dim, 2 * width)
+        self.weight = nn.Parameter(torch.randn(width, width, 3, 3))
+        self.bias = nn.Parameter(torch.zeros(width, 1, 1))
+        self.noise_strength = nn.Parameter(torch.zeros(()))
+        self.to_image = _Equalised(width, channels, 1, 1)
+
+    def forward(self, x, style):
+        scales, image_scales = (1 + self.to_scales(style))[:, :, None, None].chunk(2, 1)
+        variance = F.conv2d(scales.square(), self.weight.square().sum((2, 3), keepdim=True))
+        x = F.conv2d(x * scales, self.weight, padding=1) * (variance + 1e-8).rsqrt()
+        x = _activate(x + self.noise_strength * torch.randn_like(x[:, :1]) + self.bias)
+        return x, self.to_image(x * image_scales)
+
+
+def _keep_variance(layer):
+    """Draws a convolution's weights anew. Without norms, PyTorch's default lets the biases drown the signal."""
+    if isinstance(layer, (nn.Conv2d, nn.ConvTranspose2d)):
+        nn.init.kaiming_normal_(layer.weight, nonlinearity="linear")
+        if layer.bias is not None:
+            nn.init.zeros_(layer.bias)
+
+
+def _convolution(inputs, outputs):
+    return nn.Conv2d(inputs, outputs, 3, padding=1)
+
+
+def _plain_block(width):
+    return _Residual(_convolution(width, width), nn.ReLU(), _convolution(width, width))
+
+
+def _inverted_block(width):
+    """Returns an inverted bottleneck with a grouped convolution. It starts as the identity."""
+    inner = 2 * width
+    grouped = nn.Conv2d(inner, inner, 3, padding=1, groups=inner // math.gcd(inner, 16))
+    last = nn.Conv2d(inner, width, 1, bias=False)
+    block = _Residual(nn.Conv2d(width, inner, 1), nn.LeakyReLU(0.2), grouped, nn.LeakyReLU(0.2), last)
+    block.apply(_keep_variance)
+    nn.init.zeros_(last.weight)
+    return block
+
+
+def _project(logits, labels):
+    """Adds the logit of each row's class to the first one, which all classes share."""
+    return logits[:, 0] if labels is None else logits[:, 0] + (logits[:, 1:] * labels).sum(1)
+
+
+def _activate(x):
+    return F.leaky_relu(x, 0.2) * math.sqrt(2)
+
+
+def _enlarge(x):
+    return F.interpolate(x, scale_factor=2, mode="bilinear")
+
+
+def _count_doublings(image_size):
+    if image_size < 8 or image_size.bit_count() != 1:
+        raise ValueError(f"image_size: expected 8, 16, 32 or a higher power of two, found {image_size}")
+    return image_size.bit_length() - 3

@@ -1,88 +1,85 @@
-"""Converts the generator in a folder from `divco export` to ONNX, with PyTorch's exporter.
+"""Converts networks to ONNX, with PyTorch's exporter. Needs torch, onnx, onnxscript and onnxruntime.
+
+For a built-in task, convert the folder from `divco export`. That runs the code in it, so you must trust the folder:
 
     python -m divco.onnx FOLDER
 
-Needs torch, onnx, onnxscript, onnxruntime and safetensors.
-It runs the code in the folder, so only convert folders that you trust.
+For a network of yours, load the trained weights and give example inputs:
+
+    sweep.best.load_into(G)
+    divco.onnx.export_network(G, (latents, labels), "generator.onnx")
 """
 
 import argparse
-import io
+import inspect
 import json
 import pathlib
 import runpy
 import warnings
-import zipfile
 
 import onnx
 import onnxruntime
 import torch
-from safetensors.torch import load_file
+from torch.utils._pytree import tree_leaves
 
-GRAPH = "generator.graph.pt2"
-LARGER = (2, 3)  # factors of height and width; they differ, so that the exporter doesn't assume square images
-TOLERANCE = 1e-3  # an eighth of the step between two 8-bit values in [-1, 1]
+from ._borrowing import borrow
 
-# The argument that switches an operator to evaluation, and its value there.
-EVALUATION = {
-    "batch_norm": ("training", False),
-    "instance_norm": ("use_input_stats", False),
-    "dropout": ("train", False),
-    "feature_dropout": ("train", False),
-    "alpha_dropout": ("train", False),
-    "feature_alpha_dropout": ("train", False),
-    "scaled_dot_product_attention": ("dropout_p", 0.0),
-}
+__all__ = ["export", "export_network"]
+
+_TOLERANCE = 1e-3  # an eighth of the step between two 8-bit values in [-1, 1]
+_AXES = {1: ["length"], 2: ["height", "width"], 3: ["depth", "height", "width"]}
+_LARGER = (2, 3, 4)  # a factor for each axis; they differ, so that the exporter doesn't assume squares
 
 
-def export(folder, generator=None):
-    """Writes generator.onnx into `folder`, or a_to_b.onnx and b_to_a.onnx for the task unpaired. Returns the paths.
+def export(folder):
+    """Writes generator.onnx into the export of a built-in task, or a_to_b.onnx and b_to_a.onnx. Returns the paths.
 
-    The batch size is free, unless a warning says that it's 1.
-    Height and width are free if the network takes an image and accepts a larger one.
+    The batch size is free. So are height and width, if the network takes an image.
 
-    If you trained your own generator, `generator` may be an instance of its class.
-    It gets the trained weights, and replaces the graph in the folder.
-    That graph has every size that your code read from an image as a constant, so the class may allow other sizes where
-    the graph doesn't.
-
-    A network with noise layers draws new noise in each call, so its images can't be compared with PyTorch's.
-    That gives a warning.
-
-    Raises ValueError if the folder has no generator, and RuntimeError if ONNX Runtime computes other images than
+    Raises ValueError if the folder isn't such an export, and RuntimeError if ONNX Runtime computes other images than
     PyTorch.
     """
     folder = pathlib.Path(folder)
-    if (folder / GRAPH).exists():
-        networks = _own(folder, generator)
-        about = {}
-    elif generator is not None:
+    if not (folder / "generator.py").exists():
         raise ValueError(
-            f"{folder} has no {GRAPH}, so it isn't from a trial with your own generator; leave out `generator`"
+            f"{folder} has no generator.py; expected a folder that `divco export` wrote for a built-in task. For your "
+            "own network, call divco.onnx.export_network(network, inputs, file) after load_into"
         )
-    elif (folder / "generator.py").exists():
-        facts = json.loads((folder / "model.json").read_text())
-        networks = _built_in(folder, facts)
-        about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
-        if facts["attributes"]:
-            about["attributes"] = json.dumps(facts["attributes"])
-    else:
-        raise ValueError(f"{folder} has neither generator.py nor {GRAPH}; expected a folder that `divco export` wrote")
+    facts = json.loads((folder / "model.json").read_text())
+    about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
+    if facts["attributes"]:
+        about["attributes"] = json.dumps(facts["attributes"])
 
+    networks = _load_built_in(folder, facts)
     for name, (network, inputs) in networks.items():
-        try:
-            model = _convert(network, inputs, has_free_rows=True)
-        except (
-            torch.onnx.OnnxExporterError
-        ):  # StyleGAN2's convolutions may have a group for each row, but ONNX needs a fixed number of groups
-            model = _convert(network, inputs, has_free_rows=False)
-            warnings.warn(
-                f"{name} takes exactly one row, because ONNX can't express this network for any number of rows",
-                stacklevel=2,
-            )
+        model = _convert(network, inputs, "images")
         onnx.helper.set_model_props(model, about)
         onnx.save(model, folder / name)
     return [folder / name for name in networks]
+
+
+def export_network(network, inputs, file):
+    """Writes a network to the path `file`, as it is after eval(). The module stays as it was.
+
+    The batch size is free, unless a warning says that it's 1. The axes after the channels, such as height and width,
+    are free if the network accepts larger inputs. A network that draws noise can't be compared with ONNX Runtime's
+    results, and gets a warning.
+
+    Args:
+        network: A module that returns one tensor, named output in the file, or several: output_0, output_1 and so on.
+        inputs: An example [rows, ...] for each argument of its forward. The file's inputs have the arguments' names.
+
+    Raises:
+        torch.onnx.OnnxExporterError: ONNX can't express the network.
+        RuntimeError: ONNX Runtime computes other results than PyTorch.
+    """
+    inputs = [inputs] if isinstance(inputs, torch.Tensor) else list(inputs)
+    names = list(inspect.signature(network.forward).parameters)
+    if len(names) < len(inputs):
+        names = [f"input_{number}" for number in range(len(inputs))]
+    examples = [tensor.detach().to("cpu", torch.float32 if tensor.is_floating_point() else None) for tensor in inputs]
+    with borrow(network):
+        onnx.save(_convert(network.eval(), dict(zip(names, examples)), "output"), file)
 
 
 class _Call(torch.nn.Module):
@@ -98,15 +95,20 @@ class _Call(torch.nn.Module):
         return self.call(self.network, *inputs)
 
 
-def _built_in(folder, facts):
-    """Returns {name of the file: (network, {name of an input: one row of it})}."""
+def _load_built_in(folder, facts):
+    """Returns {name of the file: (network, {name of an input: an example})}."""
     network = runpy.run_path(str(folder / "generator.py"))["load"](folder)
-    latents = torch.zeros(facts["latent_dim"])
+    random = torch.Generator().manual_seed(0)
+
+    def draw(*shape):
+        return torch.rand(3, *shape, generator=random) * 2 - 1
+
+    latents = draw(facts["latent_dim"])
     if facts["task"] == "class_conditional":
-        labels = torch.zeros(facts["classes"]) if facts["attributes"] else torch.tensor(0)
+        labels = draw(facts["classes"]) if facts["attributes"] else torch.arange(3) % facts["classes"]
         return {"generator.onnx": (network, {"latents": latents, "labels": labels})}
 
-    image = torch.zeros(facts["input_channels"], *facts["image_size"])
+    image = draw(facts["input_channels"], *facts["image_size"])
     inputs = {"image": image, "latents": latents}
     if facts["task"] == "unpaired":
         return {
@@ -114,131 +116,105 @@ def _built_in(folder, facts):
             "b_to_a.onnx": (_Call(network, lambda translate, *given: translate(*given, to="a")), inputs),
         }
     if facts["latent_dim"] == 0:
-        return {
-            "generator.onnx": (
-                _Call(network, lambda generate, given: generate(given, given.new_zeros(given.shape[0], 0))),
-                {"image": image},
-            )
-        }
+        without_latents = _Call(network, lambda generate, given: generate(given, given.new_zeros(given.shape[0], 0)))
+        return {"generator.onnx": (without_latents, {"image": image})}
     return {"generator.onnx": (network, inputs)}
 
 
-def _own(folder, generator):
-    """Like _built_in. The inputs keep the names, order and shapes that they have in the user's `forward`."""
-    program = _load_graph(folder / GRAPH)
-    values = {node.name: node.meta["val"] for node in program.graph.find_nodes(op="placeholder")}
-    inputs = {
-        name: torch.zeros(_row_shape(values[name]), dtype=values[name].dtype)
-        for name in program.graph_signature.user_inputs
-    }
-    network = _in_evaluation(program) if generator is None else generator.eval()
-    network.load_state_dict(load_file(folder / "generator.safetensors"))
-    return {"generator.onnx": (network, inputs)}
+def _convert(network, inputs, output):
+    """Returns the ONNX model of a network, after comparing its results with PyTorch's."""
+    try:
+        return _convert_rows(network, inputs, output, has_free_rows=True)
+    except torch.onnx.OnnxExporterError:
+        # StyleGAN2's convolutions may have a group for each row, but ONNX needs a fixed number of groups.
+        model = _convert_rows(network, inputs, output, has_free_rows=False)
+    warnings.warn("the file takes exactly one row, because ONNX can't express this network for more", stacklevel=3)
+    return model
 
 
-def _load_graph(path):
-    """Checkpoints leave out a graph's example inputs, which are pickled.
-
-    PyTorch needs their entry, but it may be empty.
-    """
-    content = io.BytesIO(path.read_bytes())
-    with zipfile.ZipFile(content, "a") as archive:
-        archive.writestr(f"{archive.namelist()[0].split('/')[0]}/data/sample_inputs/model.pt", b"")
-    content.seek(0)
-    return torch.export.load(content)
-
-
-def _row_shape(value):
-    return [int(size) for size in value.shape[1:]]
-
-
-def _in_evaluation(program):
-    """Returns the network of a graph that was exported for training, with running statistics and without dropout."""
-    traced = program.module(check_guards=False)
-    for node in traced.graph.nodes:
-        if not isinstance(node.target, torch._ops.OpOverload):
-            continue
-        switch, value = EVALUATION.get(node.target.overloadpacket.__name__.rstrip("_"), (None, None))
-        given = dict(zip((argument.name for argument in node.target._schema.arguments), node.args))
-        if "running_mean" in given and given["running_mean"] is None:
-            continue  # a norm without running statistics always uses those of its input
-        if switch in given:
-            node.update_arg(list(given).index(switch), value)
-        elif switch in node.kwargs:
-            node.update_kwarg(switch, value)
-    traced.recompile()
-    traced._forward_pre_hooks.clear()  # they refuse other sizes than those of the training
-    return traced
-
-
-def _convert(network, inputs, has_free_rows):
-    """Returns the ONNX model of a network, after comparing its images with PyTorch's."""
-    rows = list(inputs.values())
-    scale = LARGER if _takes_larger_images(network, rows) else (1, 1)
-    free = {0: "rows"} if has_free_rows else {}
-    shapes = [{**free, 2: "height", 3: "width"} if scale != (1, 1) and _is_image(row) else free for row in rows]
+def _convert_rows(network, inputs, output, has_free_rows):
+    examples = list(inputs.values())
+    count = len(_run(network, _create_batch(examples, 2)))
+    has_free_sizes = _takes_larger_inputs(network, examples)
+    shapes = _name_size_axes(inputs) if has_free_sizes else [{} for _ in inputs]
+    if has_free_rows:
+        shapes = [axes | {0: "rows"} for axes in shapes]
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", ".*The axis name")  # inputs share the axis "rows" on purpose
         program = torch.onnx.export(
             _Call(network, lambda generate, *given: generate(*given)),
-            _batch(rows, 2 if has_free_rows else 1, scale),
+            _create_batch(examples, 2 if has_free_rows else 1, _LARGER if has_free_sizes else None),
             input_names=list(inputs),
-            output_names=["images"],
+            output_names=[output] if count == 1 else [f"{output}_{number}" for number in range(count)],
             dynamic_shapes=(tuple(shapes),),
             dynamo=True,
             verbose=False,
         )
-    model = program.model_proto
+
+    other = _create_batch(examples, 3 if has_free_rows else 1, (3, 2, 2) if has_free_sizes else None)
+    batches = [dict(zip(inputs, batch)) for batch in (_create_batch(examples, 1), other)]
+    _compare(program.model_proto, network, batches)
+    return program.model_proto
+
+
+def _compare(model, network, batches):
     session = onnxruntime.InferenceSession(model.SerializeToString(), providers=["CPUExecutionProvider"])
-    for batch in _batch(rows, 1, (1, 1)), _batch(rows, 3 if has_free_rows else 1, scale[::-1]):
-        found = session.run(None, {name: tensor.numpy() for name, tensor in zip(inputs, batch)})[0]
-        if any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node):
-            warnings.warn(
-                "the network draws noise, so the images of ONNX Runtime weren't compared with PyTorch's", stacklevel=2
-            )
-            break
-        error = (torch.from_numpy(found) - _run(network, batch)).abs().max().item()
-        if not error <= TOLERANCE:
-            raise RuntimeError(
-                f"the images of ONNX Runtime and PyTorch differ by {error:.2g}, expected at most {TOLERANCE}; "
-                "use the PyTorch model instead"
-            )
-    return model
+    draws_noise = any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node)
+    if draws_noise:
+        warnings.warn("the network draws noise, so only the shapes of ONNX Runtime's results were checked", stacklevel=5)
+    for batch in batches:
+        results = session.run(None, {name: tensor.numpy() for name, tensor in batch.items()})
+        for found, expected in zip(map(torch.from_numpy, results), _run(network, batch.values()), strict=True):
+            if found.shape != expected.shape:
+                raise RuntimeError(f"ONNX Runtime returns {list(found.shape)}, but PyTorch {list(expected.shape)}")
+            error = (found.double() - expected.double()).abs().max().item()
+            limit = _TOLERANCE * max(1, expected.double().abs().max().item())
+            if not draws_noise and not error <= limit:
+                raise RuntimeError(
+                    f"the results of ONNX Runtime and PyTorch differ by {error:.2g}, expected at most {limit:.2g}; "
+                    "use the PyTorch model instead"
+                )
 
 
-def _takes_larger_images(network, rows):
-    """Returns True if the generated image grows with the given one."""
-    count, channels, height, width = _run(network, _batch(rows, 2, (1, 1))).shape
+def _takes_larger_inputs(network, examples):
+    """Returns False for a network that fails on them, or whose reshape turns them into more rows."""
     try:
-        return _run(network, _batch(rows, 2, LARGER)).shape == (count, channels, height * LARGER[0], width * LARGER[1])
+        results = _run(network, _create_batch(examples, 2, _LARGER))
     except (RuntimeError, ValueError, AssertionError):
         return False
+    usual = _run(network, _create_batch(examples, 2))
+    return [one.shape[:1] for one in results] == [one.shape[:1] for one in usual]
 
 
-def _is_image(row):
-    return row.dim() == 3 and row.shape[1] > 1
+def _name_size_axes(inputs):
+    """Returns the names of each input's axes after the channels. Inputs of one size share them."""
+    sizes = {example.shape[2:] for example in inputs.values() if _has_size(example)}
+    shapes = []
+    for name, example in inputs.items():
+        prefix = f"{name}_" if len(sizes) > 1 else ""
+        axes = _AXES[example.dim() - 2] if _has_size(example) else []
+        shapes.append({number: prefix + axis for number, axis in enumerate(axes, 2)})
+    return shapes
 
 
-def _batch(rows, count, scale):
-    """Returns `count` random rows for each input. `scale` multiplies the height and width of images."""
-    random = torch.Generator().manual_seed(count)
+def _has_size(example):
+    """Returns True for sound, images and volumes. Maps of one pixel are vectors."""
+    return example.dim() - 2 in _AXES and example.shape[2:].numel() > 1
 
-    def draw(row):
-        if not row.is_floating_point():
-            return row.new_zeros(count, *row.shape)
-        shape = (row.shape[0], row.shape[1] * scale[0], row.shape[2] * scale[1]) if _is_image(row) else row.shape
-        return torch.rand(count, *shape, generator=random) * 2 - 1
 
-    return tuple(map(draw, rows))
+def _create_batch(examples, rows, factors=None):
+    """Repeats the examples' rows. With `factors`, also repeats them along the axes after the channels."""
+    batch = []
+    for example in examples:
+        chosen = example[torch.arange(rows) % len(example)]
+        batch.append(chosen.repeat(1, 1, *factors[: example.dim() - 2]) if factors and _has_size(example) else chosen)
+    return tuple(batch)
 
 
 def _run(network, batch):
-    """Calls a network on copies of its buffers and inputs, because it may change them: spectral norm does, in a graph
-    for training.
-    """
+    """Returns a list of the network's results. It gets copies of its inputs, because it may change them."""
     with torch.no_grad():
-        buffers = {name: buffer.clone() for name, buffer in network.named_buffers()}
-        return torch.func.functional_call(network, buffers, tuple(tensor.clone() for tensor in batch))
+        return tree_leaves(network(*(tensor.clone() for tensor in batch)))
 
 
 def _describe(value):

@@ -14,7 +14,6 @@ public sealed class PythonPackageTests
     [Trait("speed", "long")]
     public async Task The_guides_for_the_first_hour_run_as_they_are_printed()
     {
-        Python.Require("onnxscript", "onnxruntime");
         await using var scenario = new Scenario();
         await Run(scenario, "test_guides.py", "FirstHour");
     }
@@ -24,6 +23,30 @@ public sealed class PythonPackageTests
     {
         await using var scenario = new Scenario();
         await Run(scenario, "test_run.py", "FirstRun");
+    }
+
+    [Fact]
+    public async Task Own_networks_become_the_recipe_of_their_task()
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_own_networks.py", "Calls", "Settings", "PublishedGans");
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Own_networks_train_like_their_recipe_with_any_number_of_workers()
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_own_networks.py", "Trainings");
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Any_network_is_converted_to_ONNX_with_free_sizes()
+    {
+        Python.Require("onnx", "onnxscript", "onnxruntime");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_onnx.py");
     }
 
     [Fact]
@@ -78,7 +101,6 @@ public sealed class PythonPackageTests
     [Theory]
     [Trait("speed", "long")]
     [InlineData("Budgets")]
-    [InlineData("ExampleInputs")]
     [InlineData("Errors")]
     [InlineData("Tasks")]
     [InlineData("Interruptions")]
@@ -167,6 +189,7 @@ public sealed class PythonPackageTests
 
     [Theory]
     [InlineData("Losses")]
+    [InlineData("Terms")]
     [InlineData("RecipeParts")]
     public async Task The_losses_of_the_package_are_those_of_their_papers(string tests)
     {

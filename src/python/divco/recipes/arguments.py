@@ -1,5 +1,7 @@
 """Adapters for the labels, discriminators and losses that users give to the recipes."""
 
+import contextlib
+
 import torch
 from torch import Tensor, nn
 
@@ -35,8 +37,43 @@ def logits_of(outputs):
 def features_of(outputs):
     """Returns the features in a discriminator's result. Raises ValueError if it has none."""
     if isinstance(outputs, Tensor):
-        raise ValueError("discriminator: the contrastive loss needs features; return (logits, features)")
+        raise ValueError(
+            "discriminator: the contrastive term needs features; return (logits, features), or name a layer in features="
+        )
     return outputs[1]
+
+
+@contextlib.contextmanager
+def watch_input(network, layer):
+    """Yields a list that gets the input of each call of a network's layer.
+
+    Raises ValueError if the network has no layer of that name, or if the block doesn't call it.
+    """
+    layers = dict(network.named_modules(remove_duplicate=False))
+    owner = type(network).__name__
+    if layer not in layers:
+        weighted = [name for name, module in layers.items() if name and list(module.parameters(recurse=False))]
+        raise ValueError(f"features: {owner} has no layer {layer!r}; its last layers with weights are {weighted[-3:]}")
+    inputs = []
+    with layers[layer].register_forward_pre_hook(lambda _, given: inputs.append(given[0])):
+        yield inputs
+    if not inputs:
+        raise ValueError(f"features: {owner} doesn't call its layer {layer!r}; name another one")
+
+
+class Frozen(nn.Module):
+    """Keeps a network in evaluation mode."""
+
+    def __init__(self, network):
+        super().__init__()
+        self.network = network
+        self.eval()
+
+    def train(self, mode=True):
+        return super().train(False)
+
+    def forward(self, images):
+        return self.network(images)
 
 
 class OwnLosses(nn.Module):

@@ -1,4 +1,4 @@
-"""The augmentations of ADA (Karras et al., NeurIPS 2020, appendix B): pixel blitting, geometry and colour.
+"""DiffAugment, and the augmentations of ADA (Karras et al., NeurIPS 2020, appendix B): blitting, geometry and colour.
 
 They use no matrix products, which bf16 would round. Unlike the paper, they don't filter with wavelets.
 """
@@ -7,6 +7,7 @@ import math
 
 import torch
 from torch import nn
+from torch.nn import functional as F
 
 import divco
 
@@ -140,3 +141,34 @@ def _rotate(x, y, angle):
 def _reflect(index, size):
     last = size - 1
     return last - (index % (2 * last) - last).abs()
+
+
+def diff_augment(images, *conditions):
+    """Returns recoloured, shifted and partly masked images, and their conditions (Zhao et al., NeurIPS 2020).
+
+    A condition [rows, channels, H, W] is shifted and masked like its image. Labels stay as they are.
+    """
+    rows, _, height, width = images.shape
+    brightness, saturation, contrast = torch.rand(3, rows, 1, 1, 1, device=images.device)
+    x = images + (brightness - 0.5)
+    x = torch.lerp(x.mean(1, keepdim=True), x, 2 * saturation)
+    x = torch.lerp(x.mean((1, 2, 3), keepdim=True), x, contrast + 0.5)
+
+    down, is_cut_row = _draw_shift_and_cut(rows, height, images.device)
+    right, is_cut_column = _draw_shift_and_cut(rows, width, images.device)
+    is_kept = ~(is_cut_row[:, None, :, None] & is_cut_column[:, None, None, :])
+
+    def move(maps):
+        padded = F.pad(maps, (width // 8, width // 8, height // 8, height // 8))
+        shifted = padded.take_along_dim(down[:, None, :, None], 2).take_along_dim(right[:, None, None, :], 3)
+        return shifted * is_kept
+
+    return move(x), *(move(one) if one.shape[2:] == (height, width) else one for one in conditions)
+
+
+def _draw_shift_and_cut(rows, side, device):
+    """Returns where each pixel of an axis comes from in the padded image, and whether it's cut out; [rows, side]."""
+    pixels = torch.arange(side, device=device)
+    start = torch.randint(side + 1, (rows, 1), device=device) - side // 4
+    shift = torch.randint(2 * (side // 8) + 1, (rows, 1), device=device)
+    return pixels + shift, (pixels >= start) & (pixels < start + side // 2)

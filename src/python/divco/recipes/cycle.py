@@ -1,16 +1,20 @@
 """CycleGAN (Zhu et al., ICCV 2017), with or without latents."""
 
+import functools
+
 import torch
 from torch import nn
 from torch.nn import functional as F
 
 import divco
-from divco.losses import Adversarial
-from divco.recipes.arguments import OwnLosses, draw_latents, features_of, logits_of
+from divco.recipes.arguments import draw_latents
+from divco.recipes.gan import Gan
 
 
-class Cycle(nn.Module):
+class Cycle(Gan):
     """A step for batches with unpaired images `a` and `b`. Each term is the sum over both directions.
+
+    Its networks are `G.a_to_b`, `G.b_to_a`, `D.a` and `D.b`.
 
     Args:
         a_to_b, b_to_a: The generators. They take images, and latents [rows, latent_dim] unless `latent_dim` is 0.
@@ -19,10 +23,11 @@ class Cycle(nn.Module):
         image_shape: (C, H, W) of the training images.
         pool_size: The number of earlier translations that each shard keeps for each discriminator; 0 for none.
         identity: True to add the identity loss, which keeps colours.
-        adversarial: "bce", "hinge" or "lsgan".
-        losses: More terms of the generators, by name. Each takes translations and their sources.
-        contrastive: A `divco.losses.Contrastive`, which compares the discriminators' features. It needs latents.
+        options: Those of `Gan`. Your `losses` get translations and their sources.
     """
+
+    weights = {"real": 0.5, "fake": 0.5, "cycle": 10}
+    own_terms = ("cycle", "identity")
 
     def __init__(
         self,
@@ -36,30 +41,24 @@ class Cycle(nn.Module):
         pool_size=50,
         identity=False,
         adversarial="lsgan",
-        losses=None,
-        contrastive=None,
+        **options,
     ):
-        super().__init__()
-        if contrastive is not None and latent_dim == 0:
-            raise ValueError("latent_dim: the contrastive loss needs 1 or more, found 0; give the generators latents")
-        self.G = nn.ModuleDict({"a": b_to_a, "b": a_to_b})
+        super().__init__(latent_dim, adversarial, **options)
+        self.G = nn.ModuleDict({"a_to_b": a_to_b, "b_to_a": b_to_a})
         self.D = nn.ModuleDict({"a": discriminator_a, "b": discriminator_b})
         self.pools = nn.ModuleDict()
         for domain in "ab":
             self.pools[domain] = ImagePool(pool_size, image_shape) if pool_size else nn.Identity()
-        self.latent_dim = latent_dim
         self.identity = identity
-        self.adversarial = Adversarial(adversarial)
-        self.losses = OwnLosses(losses, taken=["cycle", "identity", "contra"])
-        self.contrastive = contrastive
-        self.weights = {"real": 0.5, "fake": 0.5, "cycle": 10}
         if identity:
-            self.weights["identity"] = 5
+            self.weights = {"identity": 5} | self.weights
 
-    def translate(self, images, to, draw=torch.randn):
-        if self.latent_dim == 0:
-            return self.G[to](images)
-        return self.G[to](images, draw(len(images), self.latent_dim, device=images.device))
+    def generate(self, to, latents, images):
+        name = "G.a_to_b" if to == "b" else "G.b_to_a"
+        return self.call(name, images, latents) if self.latent_dim else self.call(name, images)
+
+    def translate(self, images, to):
+        return self.generate(to, draw_latents(images, self.latent_dim), images)
 
     @divco.update("D")
     def d(self, batch):
@@ -72,25 +71,25 @@ class Cycle(nn.Module):
     def discriminator_terms(self, batch, source, target):
         with torch.no_grad():
             fake = self.pools[target](self.translate(batch[source], target))
-        return {
-            "real": self.adversarial.real(logits_of(self.D[target](batch[target]))),
-            "fake": self.adversarial.fake(logits_of(self.D[target](fake))),
-        }
+        return self.compute_discriminator_terms(f"D.{target}", batch[target], fake)
 
     def generator_terms(self, batch, source, target):
         images = batch[source]
-        G = self.G[target]
-        D = self.D[target]
-        fake = self.translate(images, target)
+        generate = functools.partial(self.generate, target)
+        go_back = functools.partial(self.generate, source, images.new_zeros(len(images), self.latent_dim))
+        latents = draw_latents(images, self.latent_dim)
+        fake = generate(latents, images)
         terms = {
-            "adv": self.adversarial.generator(logits_of(D(fake))),
-            "cycle": F.l1_loss(self.translate(fake, source, torch.zeros), images),
+            "adv": self.adversarial.generator(self.judge(f"D.{target}", fake)),
+            "cycle": F.l1_loss(go_back(fake), images),
         }
         if self.identity:
-            terms["identity"] = F.l1_loss(self.translate(images, source, torch.zeros), images)
-        if self.contrastive is not None:
-            latents = draw_latents(images, self.latent_dim)
-            terms["contra"] = self.contrastive(lambda z, x: features_of(D(G(x, z))), latents, images)
+            terms["identity"] = F.l1_loss(go_back(images), images)
+
+        def encode(translations, _):
+            return self.encode(f"D.{target}", translations)
+
+        terms |= self.compute_diversity_terms(generate, encode, fake, latents, images)
         return terms | self.losses(fake, images)
 
     def sample(self, batch):

@@ -1,70 +1,60 @@
 """pix2pix (Isola et al., CVPR 2017), with or without latents."""
 
+import functools
+
 import torch
-from torch import nn
 from torch.nn import functional as F
 
 import divco
-from divco.losses import Adversarial
 from divco.metrics import PSNR
-from divco.recipes.arguments import OwnLosses, draw_latents, features_of, logits_of
+from divco.recipes.arguments import draw_latents
+from divco.recipes.gan import Gan
 
 
-class Pairs(nn.Module):
+class Pairs(Gan):
     """A step for batches with `input` and `target`.
 
     Args:
         generator: Takes inputs, and latents [rows, latent_dim] unless `latent_dim` is 0.
         discriminator: Takes generated or real targets, and their inputs.
-        adversarial: "bce", "hinge" or "lsgan".
-        losses: More terms of the generator, by name. Each takes generated images and their targets.
-        contrastive: A `divco.losses.Contrastive`, which compares the discriminator's features. It needs latents.
+        options: Those of `Gan`. Your `losses` get generated images and their targets.
     """
 
     weights = {"l1": 100}
+    own_terms = ("l1",)
 
-    def __init__(self, generator, discriminator, *, latent_dim=0, adversarial="bce", losses=None, contrastive=None):
-        super().__init__()
-        if contrastive is not None and latent_dim == 0:
-            raise ValueError("latent_dim: the contrastive loss needs 1 or more, found 0; give the generator latents")
+    def __init__(self, generator, discriminator, *, latent_dim=0, adversarial="bce", **options):
+        super().__init__(latent_dim, adversarial, **options)
         self.G = generator
         self.D = discriminator
-        self.latent_dim = latent_dim
-        self.adversarial = Adversarial(adversarial)
-        self.losses = OwnLosses(losses, taken=["l1", "contra"])
-        self.contrastive = contrastive
         self.psnr = PSNR()
 
-    def translate(self, inputs):
-        if self.latent_dim == 0:
-            return self.G(inputs)
-        return self.G(inputs, draw_latents(inputs, self.latent_dim))
+    def generate(self, latents, inputs):
+        return self.call("G", inputs, latents) if self.latent_dim else self.call("G", inputs)
 
     @divco.update("D")
     def d(self, batch):
         inputs = batch["input"]
         with torch.no_grad():
-            fake = self.translate(inputs)
-        return {
-            "real": self.adversarial.real(logits_of(self.D(batch["target"], inputs))),
-            "fake": self.adversarial.fake(logits_of(self.D(fake, inputs))),
-        }
+            fake = self.generate(draw_latents(inputs, self.latent_dim), inputs)
+        return self.compute_discriminator_terms("D", batch["target"], fake, inputs)
 
     @divco.update("G")
     def g(self, batch):
         inputs = batch["input"]
-        fake = self.translate(inputs)
+        latents = draw_latents(inputs, self.latent_dim)
+        fake = self.generate(latents, inputs)
         terms = {
-            "adv": self.adversarial.generator(logits_of(self.D(fake, inputs))),
+            "adv": self.adversarial.generator(self.judge("D", fake, inputs)),
             "l1": F.l1_loss(fake, batch["target"]),
         }
-        if self.contrastive is not None:
-            latents = draw_latents(inputs, self.latent_dim)
-            terms["contra"] = self.contrastive(lambda z, x: features_of(self.D(self.G(x, z), x)), latents, inputs)
+        encode = functools.partial(self.encode, "D")
+        terms |= self.compute_diversity_terms(self.generate, encode, fake, latents, inputs)
         return terms | self.losses(fake, batch["target"])
 
     def sample(self, batch):
-        return {"target": self.translate(batch["input"])}
+        inputs = batch["input"]
+        return {"target": self.generate(draw_latents(inputs, self.latent_dim), inputs)}
 
     def measure(self, batch, sample):
         return {"psnr": self.psnr(sample["target"], batch["target"])}

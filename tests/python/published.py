@@ -1,17 +1,6 @@
-"""Exports the published-*.pt2 files in this folder with PyTorch 2.14: small conditional GANs in five widely used forms.
-
-    PYTHONPATH=REPOSITORY/src/python python3 published.py FOLDER
-
-They have ten latents, four classes and grey images of 32 x 32.
-The .images files hold what each generator makes of `examples` in eval().
-"""
-
-import os
-import sys
-import zipfile
+"""Small conditional GANs in five widely used forms. They have ten latents, four classes and grey images of 32 x 32."""
 
 import torch
-from divco.networks import save_network
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
@@ -272,46 +261,10 @@ class MapsDiscriminator(nn.Module):
         return torch.sigmoid(self.last(self.net(torch.cat([self.image(images), self.label(labels)], 1)))).view(-1)
 
 
-def examples():
-    latents = torch.linspace(-1, 1, 40).view(4, 10)
-    numbers = torch.arange(4)
-    labels = torch.eye(4)
-    images = torch.linspace(-1, 1, 4096).view(4, 1, 32, 32)
-    pixels = labels[:, :, None, None]
-    maps = labels[:, :, None, None].expand(4, 4, 32, 32).contiguous()
-    return (
-        ("unet", UNet, (images,), Patches, (torch.cat([images, -images], 1),), "model.5"),
-        ("resnet", ResNetGenerator, (latents, numbers), ProjectionDiscriminator, (images, numbers), "last"),
-        ("shuffle", ShuffleGenerator, (latents, numbers), DenseDiscriminator, (images, numbers), "model.8"),
-        ("pooled", PooledGenerator, (latents, numbers), PooledDiscriminator, (images, numbers), "last"),
-        ("maps", MapsGenerator, (latents[:, :, None, None], pixels), MapsDiscriminator, (images, maps), "last"),
-    )
-
-
-def save(network, inputs, file, features=None):
-    """Saves a network, compressed and without its example inputs, since the file lies in a repository."""
-    save_network(network, inputs, f"{file}.whole", features=features)
-    with (
-        zipfile.ZipFile(f"{file}.whole") as whole,
-        zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as small,
-    ):
-        for entry in whole.infolist():
-            if "/sample_inputs/" not in entry.filename:
-                small.writestr(zipfile.ZipInfo(entry.filename), whole.read(entry), zipfile.ZIP_DEFLATED, 9)
-    os.remove(f"{file}.whole")
-
-
-def main(folder):
-    for name, generator, given, discriminator, judged, layer in examples():
-        torch.manual_seed(1)
-        generator = generator()
-        discriminator = discriminator()
-        save(generator, given, f"{folder}/published-{name}-generator.pt2")
-        save(discriminator, judged, f"{folder}/published-{name}-discriminator.pt2", features=layer)
-        with torch.no_grad():
-            generator.eval()(*given).numpy().astype("<f4").tofile(f"{folder}/published-{name}.images")
-        print(f"{name}: exported")
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])
+GANS = {
+    "unet": (UNet, Patches),
+    "resnet": (ResNetGenerator, ProjectionDiscriminator),
+    "shuffle": (ShuffleGenerator, DenseDiscriminator),
+    "pooled": (PooledGenerator, PooledDiscriminator),
+    "maps": (MapsGenerator, MapsDiscriminator),
+}

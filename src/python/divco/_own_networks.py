@@ -1,0 +1,444 @@
+"""Turns `divco.run(folder, generator=G, discriminator=D)` into the recipe for the folder's task.
+
+The step that the workers get is a `RecipeBuilder`. Each trial calls it with its arguments.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from . import _calls, models, recipes
+from ._borrowing import borrow
+from ._calls import CLASSES, DOMAINS, PAIRS, Call, Sizes, Verdict
+from ._program import InputError, Json, Message, write_remark
+from .losses import Contrastive
+from .recipes.arguments import logits_of, watch_input
+
+_ARGUMENTS = (
+    "objective",
+    "adversarial",
+    "negatives",
+    "contrast_every",
+    "feature_norm",
+    "lambda_l1",
+    "lambda_ms",
+    "r1",
+    "augment",
+    "model.latent_dim",
+    "model.width",
+)
+"""Fields of the built-in tasks that become arguments of `RecipeBuilder`."""
+
+_REFUSED = {
+    "shards.negatives": "only the built-in networks spread an image's negatives over devices; use shards.data",
+    "resources.cuda_graphs": "only the built-in networks are replayed as CUDA graphs; remove it",
+    "discriminator_updates": 'the recipes have one; write a step with @divco.update("G", every=5)',
+    "lambda_z": "the recipes have no latent regression; remove it, or write a step",
+}
+_SIZES = ("task", "model.image_size", "model.channels", "model.input_channels", "arguments.latent_dim")
+_OF_CONTRAST = (
+    "lambda_contra",
+    "tau",
+    "radius",
+    "arguments.negatives",
+    "arguments.contrast_every",
+    "arguments.feature_norm",
+)
+_CHOICES = {"objective": ("divco", "mode_seeking", "none"), "adversarial": ("bce", "hinge", "lsgan")}
+_RECIPES = {CLASSES: recipes.Classes, PAIRS: recipes.Pairs, DOMAINS: recipes.Cycle}
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    """The fields that the call of `divco.run` sets and searches, by their paths."""
+
+    fixed: Json
+    searched: Json
+
+    @staticmethod
+    def translate(settings: Mapping[str, Any], parameters: Mapping[str, Any]) -> Settings:
+        """Moves the recipe's settings below `arguments`. Raises InputError for those that no recipe has."""
+        given = Settings(_rename(_flatten(settings)), _rename(parameters))
+        errors = {path: advice for path, advice in _REFUSED.items() if any(given.list_values(path))}
+        for path in given.searched.keys() & _SIZES:
+            errors[path] = "can't be searched, because your networks take one size; give it one value"
+        _raise_if_any(errors)
+        return given
+
+    def list_values(self, path: str) -> list[Any]:
+        """Returns a field's value, or the listed values of its search, or the ends of its range."""
+        search = self.searched.get(path)
+        if search is None:
+            return [] if self.fixed.get(path) is None else [self.fixed[path]]
+        if isinstance(search, Mapping):
+            search = search.get("values", [search.get("min"), search.get("max")])
+        return search.tolist() if hasattr(search, "tolist") else list(search)
+
+
+@dataclasses.dataclass(eq=False)
+class RecipeBuilder:
+    """Creates the recipe with the user's networks. Its defaults are those of the built-in tasks.
+
+    Attributes:
+        networks: By their names in the recipe, such as G or D.a. The others come from `divco.models`.
+        calls, verdicts: For each of `networks`, and for each discriminator among them.
+        features: The layer whose input the contrastive term compares. None for the discriminator's second result.
+        adds_contrast: True if the sweep has `lambda_contra`, which adds the term to mode seeking.
+        has_dials: True if any trial has the contrastive term. Then all accept `tau` and `radius`.
+    """
+
+    sizes: Sizes
+    networks: dict[str, nn.Module]
+    calls: dict[str, Call]
+    verdicts: dict[str, Verdict]
+    encoder: nn.Module | None
+    features: str | None = None
+    adds_contrast: bool = False
+    has_dials: bool = False
+
+    @property
+    def __name__(self) -> str:
+        return _RECIPES[self.sizes.task].__name__
+
+    def __call__(
+        self,
+        objective: str | None = None,
+        adversarial: str | None = None,
+        negatives: int = 10,
+        contrast_every: int = 8,
+        feature_norm: bool = True,
+        lambda_l1: float = 10.0,
+        lambda_ms: float | None = None,
+        r1: float = 0.0,
+        augment: bool = False,
+        width: int = 32,
+        pool_size: int = 50,
+        latent_dim: int | None = None,  # `sizes` has it already, like `classes`
+        classes: int | None = None,
+    ) -> recipes.Gan:
+        task = self.sizes.task
+        objective = objective or self.get_default_objective()
+        adversarial = adversarial or self.get_default_adversarial()
+        options: Json = {
+            "latent_dim": self.sizes.latent_dim,
+            "adversarial": adversarial,
+            "mode_seeking": objective == "mode_seeking" or (lambda_ms is not None and objective != "none"),
+            "r1": r1,
+            "augment": augment,
+            "calls": self._choose_calls(adversarial),
+        }
+        weights = {}
+        if self.has_dials:
+            tau, radius = (1.0, 0.001) if task == CLASSES else (0.03, 0.01)
+            contrastive = Contrastive(tau, radius, negatives, contrast_every, feature_norm)
+            if self.has_contrast(objective):
+                options |= {"contrastive": contrastive, "features": self.features, "encoder": self.encoder}
+                weights["contra"] = 0.3 if task == PAIRS else 1.0
+        if options["mode_seeking"]:
+            usual = 0.01 if task == PAIRS else 1.0
+            weights["ms"] = usual if lambda_ms is None else lambda_ms
+
+        networks = [self._get_network(name, width) for name in _list_names(task, "G") + _list_names(task, "D")]
+        if task == CLASSES:
+            recipe = recipes.Classes(*networks, self.sizes.classes, **options)
+        elif task == PAIRS:
+            recipe = recipes.Pairs(*networks, **options)
+            weights["l1"] = lambda_l1
+        else:
+            shape = (self.sizes.channels, *self.sizes.size)
+            recipe = recipes.Cycle(*networks, shape, pool_size=pool_size, **options)
+            weights["cycle"] = lambda_l1
+        recipe.weights = recipe.weights | weights
+        return recipe
+
+    def get_default_objective(self) -> str:
+        return "divco" if self.sizes.latent_dim else "none"
+
+    def get_default_adversarial(self) -> str:
+        return "bce" if self.sizes.task == CLASSES else "lsgan"
+
+    def has_contrast(self, objective: str) -> bool:
+        return objective == "divco" or (self.adds_contrast and objective != "none")
+
+    def list_modules(self) -> list[nn.Module]:
+        return [module for module in (*self.networks.values(), self.encoder) if module is not None]
+
+    def _choose_calls(self, adversarial: str) -> dict[str, Call]:
+        calls = dict(self.calls)
+        for name, verdict in self.verdicts.items():
+            if verdict.ends_in_sigmoid and adversarial == "bce":
+                calls[name] = dataclasses.replace(calls[name], drops_sigmoid=True)
+        return calls
+
+    def _get_network(self, name: str, width: int) -> nn.Module:
+        if name in self.networks:
+            return self.networks[name]
+        sizes = self.sizes
+        if sizes.task == CLASSES and name == "G":
+            return models.ResidualGenerator(sizes.classes, sizes.size, sizes.channels, width, sizes.latent_dim)
+        if sizes.task == CLASSES:
+            return models.ProjectionDiscriminator(sizes.classes, sizes.size, sizes.channels, width)
+        if name.startswith("G"):
+            return models.ModulatedUNet(sizes.size, sizes.channels, sizes.input_channels, width, sizes.latent_dim)
+        return models.PatchDiscriminator(sizes.channels, sizes.input_channels if sizes.task == PAIRS else 0, width)
+
+
+def prepare(
+    modules: Mapping[str, Any], inputs: Mapping[str, Any], features: str | None, shapes: Json, settings: Settings
+) -> tuple[RecipeBuilder, Json]:
+    """Tries the networks, and prints how it will call them.
+
+    Args:
+        modules: The arguments generator, discriminator and encoder of `divco.run`, without those that are None.
+        shapes: The result of `divco shapes`.
+
+    Returns:
+        The step, and the fields in which the generator's images differ from `shapes`.
+
+    Raises:
+        InputError: A setting doesn't fit the networks.
+        TypeError, ValueError: A network can't be used.
+    """
+    if unknown := inputs.keys() - (modules.keys() - {"encoder"}):
+        raise ValueError(f"inputs: expected examples for your generator or discriminator, found {sorted(unknown)}")
+    first = {f"arguments.{name}": value for name, value in shapes["step"]["arguments"].items()}
+    settings = Settings(first | settings.fixed, settings.searched)
+    original = _read_sizes(shapes, settings)
+    generators = _name_networks("generator", modules.get("generator"), original.task)
+    discriminators = _name_networks("discriminator", modules.get("discriminator"), original.task)
+
+    sizes = original
+    calls = {}
+    for name, network in generators.items():
+        is_size_given = "model.image_size" in shapes["given"] or bool(calls)
+        call, shape = _calls.find_generator_call("generator", network, sizes, inputs.get("generator"), is_size_given)
+        sizes = _fit(call.sizes, shape, shapes["given"])
+        calls[name] = call
+        _report("generator", network, call)
+    if sizes.latent_dim is None:
+        sizes = dataclasses.replace(sizes, latent_dim=_calls.get_usual_latent_dim(sizes.task))
+
+    verdicts = {}
+    for name, network in discriminators.items():
+        call, outputs = _calls.find_discriminator_call("discriminator", network, sizes, inputs.get("discriminator"))
+        logits_of(outputs)
+        calls[name] = call
+        verdicts[name] = _calls.inspect_discriminator(network, call)
+        _report("discriminator", network, call)
+    for role in sorted({"generator", "discriminator"} - modules.keys()):
+        write_remark(f"{role}: you gave none, so it comes from divco.models; model={{'width': 32}} sets its size")
+
+    builder = RecipeBuilder(sizes, generators | discriminators, calls, verdicts, modules.get("encoder"))
+    builder.adds_contrast = bool(settings.list_values("lambda_contra"))
+    objectives = settings.list_values("arguments.objective") or [builder.get_default_objective()]
+    builder.has_dials = any(map(builder.has_contrast, objectives))
+    _raise_if_any(dict(_check_values(settings)) | dict(_check_use(builder, settings, objectives, features)))
+    if builder.encoder is not None:
+        _check_encoder(builder.encoder, sizes)
+    elif builder.has_dials:
+        builder.features = _choose_features(builder, features)
+    return builder, _list_changed_sizes(original, sizes)
+
+
+def _flatten(settings: Mapping[str, Any]) -> Json:
+    """Returns the fields of those sections by their paths, in which some are renamed or refused."""
+    flat = {}
+    for name, value in settings.items():
+        if name in ("model", "shards", "resources", "arguments") and isinstance(value, Mapping):
+            flat |= {f"{name}.{key}": inner for key, inner in value.items()}
+        else:
+            flat[name] = value
+    return flat
+
+
+def _rename(fields: Mapping[str, Any]) -> Json:
+    names = {path: f"arguments.{path.removeprefix('model.')}" for path in _ARGUMENTS}
+    return {names.get(path, path): value for path, value in fields.items()}
+
+
+def _raise_if_any(errors: Mapping[str, str]) -> None:
+    messages = [Message("error", text, field) for field, text in errors.items()]
+    if messages:
+        raise InputError("\n".join(map(str, messages)), messages)
+
+
+def _read_sizes(shapes: Json, settings: Settings) -> Sizes:
+    task = shapes.get("task")
+    if task not in _RECIPES:
+        raise ValueError(
+            "generator= and discriminator= need images, such as a folder or dataset={'name': 'fashion-mnist'}; "
+            "for other data, give a recipe: step=divco.recipes.Classes(G, D, classes)"
+        )
+    classes = shapes.get("labels") or settings.fixed.get("arguments.classes")
+    if task == CLASSES and not classes:
+        raise ValueError(
+            "only the servers have the images, so the number of their classes is unknown; give arguments={'classes': N}"
+        )
+    tensors = {tensor["name"]: tensor for tensor in shapes.get("tensors") or ()}
+    height, width = shapes["image_size"]
+    latent_dim = settings.fixed.get("arguments.latent_dim")
+    return Sizes(
+        task,
+        (height, width),
+        shapes["channels"],
+        shapes["input_channels"],
+        scale=height // tensors["input"]["shape"][1] if "input" in tensors else 1,
+        classes=int(classes or 1),
+        has_attributes="label" in tensors and not tensors["label"]["is_integer"],
+        latent_dim=None if latent_dim is None else int(latent_dim),
+    )
+
+
+def _list_names(task: str, network: str) -> list[str]:
+    if task != DOMAINS:
+        return [network]
+    return ["G.a_to_b", "G.b_to_a"] if network == "G" else ["D.a", "D.b"]
+
+
+def _name_networks(role: str, given: Any, task: str) -> dict[str, nn.Module]:
+    if given is None:
+        return {}
+    names = _list_names(task, role[0].upper())
+    networks = given if isinstance(given, (tuple, list)) else [given]
+    for network in networks:
+        if not isinstance(network, nn.Module):
+            raise TypeError(f"{role}: expected an instance of torch.nn.Module, found {network!r}")
+    if len(networks) != len(names):
+        pair = "(a_to_b, b_to_a)" if role == "generator" else "(for_a, for_b)"
+        expected = f"two networks, as {role}={pair}" if task == DOMAINS else "one network"
+        raise ValueError(f"{role}: task {task} needs {expected}; found {len(networks)}")
+    return dict(zip(names, networks))
+
+
+def _fit(sizes: Sizes, generated: Sequence[int], given: Sequence[str]) -> Sizes:
+    """Returns the sizes for a generator's images. Raises InputError if the user has set others."""
+    channels, height, width = generated
+    input_channels = sizes.input_channels if sizes.task == PAIRS else channels
+    fitted = dataclasses.replace(sizes, size=(height, width), channels=channels, input_channels=input_channels)
+    has_other_size = sizes.task != CLASSES and fitted.size != sizes.size
+    has_other_channels = sizes.task == DOMAINS and channels != sizes.channels
+    if has_other_size or has_other_channels:
+        raise ValueError(
+            f"generator: it turns images of {[sizes.input_channels, *sizes.input_size]} into {list(generated)}, "
+            f"but the data have {[sizes.channels, *sizes.size]}; change the generator, or model.image_size"
+        )
+    changed = _list_changed_sizes(sizes, fitted)
+    fixed = [path for path in ("model.image_size", "model.channels") if path in changed and path in given]
+    _raise_if_any({path: f"the generator's images have {changed[path]}; set that, or leave it out" for path in fixed})
+    return fitted
+
+
+def _list_changed_sizes(before: Sizes, after: Sizes) -> Json:
+    fields: Json = {}
+    if after.size != before.size:
+        fields["model.image_size"] = list(after.size)
+    if after.channels != before.channels:
+        fields["model.channels"] = after.channels
+        if after.task == PAIRS:
+            fields["model.input_channels"] = after.input_channels
+    return fields
+
+
+def _report(role: str, network: nn.Module, call: Call) -> None:
+    write_remark(f"{role}: {call.describe(network)}")
+    if call.sizes.classes > 1 and not call.takes(_calls.LABELS):
+        write_remark(f"warning: {role}: it takes no labels, so it ignores the {call.sizes.classes} classes")
+    takes_pair = role == "discriminator" and call.sizes.task == PAIRS and len(call.arguments) == 2
+    if takes_pair and _calls.takes_condition_first(network) is None:
+        write_remark(f"{role}: that order is a guess; for the other one, name its arguments (condition, image)")
+
+
+def _check_values(settings: Settings) -> Iterator[tuple[str, str]]:
+    """Yields the field and the error of each wrong argument. The program takes any value for them."""
+
+    def is_number(value: Any, least: int) -> bool:
+        return isinstance(value, (int, float)) and not isinstance(value, bool) and value >= least
+
+    rules = {name: (f"one of {', '.join(choices)}", choices.__contains__) for name, choices in _CHOICES.items()}
+    for name in ("negatives", "contrast_every", "width"):
+        rules[name] = ("a whole number from 1", lambda value: is_number(value, 1) and value % 1 == 0)
+    for name in ("lambda_l1", "lambda_ms", "r1"):
+        rules[name] = ("a number from 0", lambda value: is_number(value, 0))
+    for name in ("feature_norm", "augment"):
+        rules[name] = ("True or False", lambda value: isinstance(value, bool))
+
+    for name, (expected, is_allowed) in rules.items():
+        if wrong := [value for value in settings.list_values(f"arguments.{name}") if not is_allowed(value)]:
+            yield name, f"expected {expected} with your own networks, found {wrong[0]!r}"
+
+
+def _check_use(
+    builder: RecipeBuilder, settings: Settings, objectives: Sequence[str], features: str | None
+) -> Iterator[tuple[str, str]]:
+    """Yields the field and the error of each setting that would do nothing, or that doesn't fit the networks."""
+    sizes = builder.sizes
+    given = {path for path in settings.fixed | settings.searched if settings.list_values(path)}
+    given |= {name for name, value in (("features", features), ("encoder", builder.encoder)) if value is not None}
+    is_plain = all(objective == "none" for objective in objectives)
+    cause = "choose objective='divco'" if sizes.latent_dim else "the generator takes no latents"
+
+    unused = {}
+    if not builder.has_dials:
+        unused |= dict.fromkeys([*_OF_CONTRAST, "features", "encoder"], f"no trial has the contrastive term: {cause}")
+    elif builder.encoder is not None:
+        unused["features"] = "the contrastive term compares the results of your encoder"
+    elif not builder.verdicts:
+        unused["features"] = "it names a layer of your own discriminator"
+    if is_plain:
+        unused["arguments.lambda_ms"] = "the objective is none"
+    if sizes.task == CLASSES:
+        unused["arguments.lambda_l1"] = "images of classes have no target"
+    if sizes.task != DOMAINS:
+        unused["arguments.pool_size"] = "only two domains have a pool of earlier images"
+    if len(builder.networks) == 2 * len(_list_names(sizes.task, "G")):
+        unused["arguments.width"] = "all networks are your own"
+    for path in sorted(unused.keys() & given):
+        yield path.removeprefix("arguments."), f"would do nothing, because {unused[path]}"
+
+    if not is_plain and not sizes.latent_dim:
+        yield "objective", "compares the images of several latents, but the generator takes none; use 'none'"
+    for adversarial in settings.list_values("arguments.adversarial") or [builder.get_default_adversarial()]:
+        for verdict in builder.verdicts.values():
+            takes_it = adversarial == "lsgan" or (adversarial == "bce" and verdict.ends_in_sigmoid)
+            if verdict.is_probability and not takes_it:
+                advice = "remove its last sigmoid or softmax, or use 'lsgan'"
+                yield "adversarial", f"{adversarial} needs logits, but the discriminator returns probabilities; {advice}"
+
+
+def _check_encoder(encoder: Any, sizes: Sizes) -> None:
+    if not isinstance(encoder, nn.Module):
+        raise TypeError(f"encoder: expected an instance of torch.nn.Module, found {encoder!r}")
+    images = sizes.create_example(_calls.IMAGES)
+    with borrow(encoder), torch.enable_grad():
+        images = images.clone().requires_grad_()
+        features = encoder.eval()(images.clone())
+        if not isinstance(features, Tensor) or features.dim() < 2 or len(features) != len(images):
+            raise ValueError(f"encoder: expected features [rows, ...] for images {list(images.shape)}")
+        if not features.requires_grad or torch.autograd.grad(features.sum(), images, allow_unused=True)[0] is None:
+            raise ValueError("encoder: no gradient reaches its images; remove no_grad and detach from its forward")
+
+
+def _choose_features(builder: RecipeBuilder, layer: str | None) -> str | None:
+    """Returns the layer whose input the contrastive term compares. None if the discriminators return features."""
+    verdicts = builder.verdicts.values()
+    if layer is None and all(verdict.has_features for verdict in verdicts):
+        return None
+    if layer is None:
+        layer, *others = {verdict.last_layer for verdict in verdicts}
+        if layer is None or others:
+            raise ValueError(
+                "discriminator: the contrastive term needs features; return (logits, features), "
+                "or name a layer in features=, or give encoder="
+            )
+        write_remark(f"discriminator: its features are the inputs of its layer {layer!r}; features= names another")
+
+    for name in builder.verdicts:
+        network = builder.networks[name]
+        with borrow(network), torch.no_grad(), watch_input(network, layer):
+            builder.calls[name](network, *builder.calls[name].create_example())
+    return layer

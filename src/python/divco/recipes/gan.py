@@ -1,0 +1,114 @@
+"""The terms and options that `Classes`, `Pairs` and `Cycle` share."""
+
+from torch import nn
+
+from divco.losses import Adversarial, mode_seeking, squared_gradient
+from divco.recipes.arguments import Frozen, OwnLosses, draw_latents, features_of, logits_of, watch_input
+from divco.recipes.augmentation import diff_augment
+
+
+class Gan(nn.Module):
+    """The base of a recipe whose subclass has the networks `G` and `D`, and the updates.
+
+    Args:
+        latent_dim: The number of random inputs of a generator. The contrastive term and mode seeking need 1 or more.
+        adversarial: "bce", "hinge" or "lsgan".
+        losses: More terms of the generator, by name. Each takes generated images and real ones.
+        contrastive: A `divco.losses.Contrastive`, for the term `contra`. It compares the second result of the
+            discriminator, unless `features` or `encoder` is given.
+        features: The name of a layer of the discriminator, such as "linear". The term compares that layer's input.
+        encoder: A network that takes images, and returns the features to compare, [rows, ...]. It isn't trained.
+        mode_seeking: True for the term `ms` of MSGAN (Mao et al., CVPR 2019), the baseline of DivCo's paper.
+        r1: The gamma of the R1 penalty (Mescheder et al., ICML 2018). The term `r1` gets half of it as its weight.
+        augment: True to show the discriminator only shifted, recoloured and partly masked images.
+        calls: For networks that take other inputs, a function by the network's name in the step. Unlike a wrapper, it
+            keeps the names of the weights: {"G": lambda G, latents, labels: G(latents, labels.argmax(1))}.
+
+    Raises:
+        ValueError: The options don't fit together.
+    """
+
+    weights = {}
+    own_terms = ()
+
+    def __init__(
+        self,
+        latent_dim,
+        adversarial,
+        *,
+        losses=None,
+        contrastive=None,
+        features=None,
+        encoder=None,
+        mode_seeking=False,
+        r1=0.0,
+        augment=False,
+        calls=None,
+    ):
+        super().__init__()
+        if latent_dim == 0 and (contrastive is not None or mode_seeking):
+            raise ValueError("latent_dim: the contrastive term and mode seeking need 1 or more, found 0")
+        if contrastive is None and (features is not None or encoder is not None):
+            raise ValueError("features and encoder are for the contrastive term; add contrastive=Contrastive()")
+        if features is not None and encoder is not None:
+            raise ValueError("features and encoder both say what the contrastive term compares; remove one of them")
+        self.latent_dim = latent_dim
+        self.adversarial = Adversarial(adversarial)
+        self.losses = OwnLosses(losses, taken=["contra", "ms", "r1", *self.own_terms])
+        self.contrastive = contrastive
+        self.features = features
+        self.encoder = None if encoder is None else Frozen(encoder)
+        self.seeks_modes = mode_seeking
+        self.has_r1 = r1 > 0
+        self.augments = augment
+        self.calls = dict(calls or {})
+        if self.has_r1:
+            self.weights = self.weights | {"r1": r1 / 2}
+
+    def call(self, name, *inputs):
+        """Calls a network by its name in the step."""
+        network = self.get_submodule(name)
+        return self.calls[name](network, *inputs) if name in self.calls else network(*inputs)
+
+    def judge(self, name, images, *conditions):
+        """Returns a discriminator's logits."""
+        if self.augments:
+            images, *conditions = diff_augment(images, *conditions)
+        return logits_of(self.call(name, images, *conditions))
+
+    def encode(self, name, images, *conditions):
+        """Returns the features that the contrastive term compares. `name` is the discriminator's."""
+        if self.encoder is not None:
+            return self.encoder(images)
+        if self.features is None:
+            return features_of(self.call(name, images, *conditions))
+        with watch_input(self.get_submodule(name), self.features) as inputs:
+            self.call(name, images, *conditions)
+        return inputs[-1]
+
+    def compute_discriminator_terms(self, name, real, fake, *conditions):
+        """Returns `real`, `fake`, and perhaps `r1`."""
+        real = real.detach().requires_grad_(self.has_r1)
+        on_real = self.judge(name, real, *conditions)
+        terms = {
+            "real": self.adversarial.real(on_real),
+            "fake": self.adversarial.fake(self.judge(name, fake, *conditions)),
+        }
+        if self.has_r1:
+            terms["r1"] = squared_gradient(on_real, real)
+        return terms
+
+    def compute_diversity_terms(self, generate, encode, fake, latents, conditions):
+        """Returns `contra` and `ms`, if the recipe has them.
+
+        Args:
+            generate: Takes latents and conditions. It has made `fake` from `latents` and `conditions`.
+            encode: Takes images and their conditions, and returns features.
+        """
+        terms = {}
+        if self.contrastive is not None:
+            terms["contra"] = self.contrastive(lambda z, y: encode(generate(z, y), y), latents, conditions)
+        if self.seeks_modes:
+            others = draw_latents(latents, self.latent_dim)
+            terms["ms"] = mode_seeking(fake, generate(others, conditions), latents, others)
+        return terms

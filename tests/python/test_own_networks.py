@@ -1,0 +1,299 @@
+"""Tests divco.run(folder, generator=G, discriminator=D). PythonPackageTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_own_networks.py Calls
+"""
+
+import contextlib
+import copy
+import io
+import unittest
+
+import divco
+import numpy as np
+import published
+import torch
+from divco import _calls, _own_networks, losses, models, recipes
+from stand_in import Trial
+from test_run import Discriminator, Generator, InFolder, Network, translator, write_images
+from torch import nn
+from torch.nn import functional as F
+from torch.testing import assert_close
+
+
+class Translator(Network):
+    def forward(self, image, z):
+        return self.layers[0](torch.cat([image, z[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
+
+
+class WithoutProgram(unittest.TestCase):
+    def setUp(self):
+        torch.manual_seed(0)
+        self.remarks = self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+
+    def prepare(self, task="class_conditional", data=None, inputs=None, features=None, parameters=None, **settings):
+        """Returns the step and the changed sizes, by default for three classes of colour images of 32 x 32."""
+        modules = {role: settings.pop(role) for role in ("generator", "discriminator", "encoder") if role in settings}
+        own = _own_networks.Settings.translate(settings, parameters or {})
+        shapes = {
+            "task": task,
+            "image_size": [32, 32],
+            "channels": 3,
+            "input_channels": 3,
+            "labels": 3 if task == "class_conditional" else None,
+            "given": [path for path in own.fixed if path.startswith("model.")],
+            "step": {"arguments": {}},
+        }
+        return _own_networks.prepare(modules, inputs or {}, features, shapes | (data or {}), own)
+
+
+class Calls(WithoutProgram):
+    def fit(self, generator, *task, **options):
+        """Returns the number of latents, the sizes that the generator changes, and the shapes of its inputs."""
+        builder, sizes = self.prepare(*task, generator=generator, **options)
+        call = builder.calls["G"]
+        shapes = [list(tensor.shape[1:]) for tensor in call.arrange(call.create_example())]
+        return builder.sizes.latent_dim, {path.removeprefix("model."): size for path, size in sizes.items()}, shapes
+
+    def test_class_numbers_and_the_size_of_the_images(self):
+        self.assertEqual(self.fit(Generator()), (7, {"image_size": [16, 16]}, [[7], []]))
+        with self.assertRaisesRegex(divco.InputError, "model.image_size.*16"):
+            self.fit(Generator(), model={"image_size": 32})
+
+    def test_attributes_never_become_class_numbers(self):
+        with self.assertRaisesRegex(ValueError, "found no inputs"):
+            self.fit(Generator(), data={"tensors": [{"name": "label", "shape": [3], "is_integer": False}]})
+
+    def test_labels_before_latents_although_either_order_would_run(self):
+        class LabelsFirst(Network):
+            def forward(self, labels, noise):
+                return self.layers[0](torch.cat([labels, noise], 1)).view(-1, 1, 32, 32)
+
+        self.assertEqual(self.fit(LabelsFirst(nn.Linear(13, 1024))), (10, {"channels": 1}, [[3], [10]]))
+
+    def test_a_single_input_is_only_latents_unless_the_generator_or_the_user_says_otherwise(self):
+        generator = nn.Sequential(nn.ConvTranspose2d(67, 3, 32))
+        self.assertEqual(self.fit(generator), (67, {}, [[67, 1, 1]]))
+        self.assertIn("ignores the 3 classes", self.remarks.getvalue())
+        self.assertEqual(self.fit(generator, model={"latent_dim": 64}), (64, {}, [[67, 1, 1]]))
+        generator.nz = 64
+        self.assertEqual(self.fit(generator), (64, {}, [[67, 1, 1]]))
+
+    def test_a_deep_translator_without_latents_gets_larger_images(self):
+        deep = nn.Sequential(nn.Conv2d(3, 2, 128, 128), nn.ConvTranspose2d(2, 3, 128, 128))
+        self.assertEqual(self.fit(deep, "paired"), (0, {"image_size": [128, 128]}, [[3, 128, 128]]))
+
+    def test_a_translator_with_latents(self):
+        self.assertEqual(self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired"), (6, {}, [[3, 32, 32], [6]]))
+
+    def test_other_inputs_need_an_example(self):
+        class Grid(Network):
+            def forward(self, first, second):
+                return (second @ torch.ones(9, 8))[:, None] + self.layers[0](first)[:, :, None, None]
+
+        generator = Grid(nn.Linear(3, 3))
+        self.assertRaisesRegex(ValueError, "inputs={'generator'", self.fit, generator)
+        example = {"generator": (torch.ones(2, 3), torch.ones(2, 8, 9))}
+        self.assertEqual(self.fit(generator, inputs=example), (72, {"image_size": [8, 8]}, [[3], [8, 9]]))
+
+    def test_modules_and_the_random_state_stay_as_they_are(self):
+        generator = Generator().eval()
+        discriminator = Discriminator()
+        before = copy.deepcopy(generator.state_dict())
+        state = torch.get_rng_state()
+        self.prepare(generator=generator, discriminator=discriminator)
+        assert_close(generator.state_dict(), before, rtol=0, atol=0)
+        self.assertTrue(torch.equal(state, torch.get_rng_state()))
+        self.assertFalse(generator.training or discriminator.last._forward_pre_hooks)
+
+    def test_the_order_of_a_pair_follows_the_names_of_the_arguments(self):
+        orders = {
+            "condition, image": True,
+            "input, target": True,
+            "x, cond": False,
+            "fake, source": False,
+            "x, y": None,
+            "img_A, img_B": None,
+        }
+        for names, expected in orders.items():
+            module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
+            self.assertIs(_calls.takes_condition_first(module), expected, names)
+
+    def test_features_are_activations_and_not_labels(self):
+        networks = {"generator": Generator(), "discriminator": Discriminator()}
+        self.assertEqual(self.prepare(**networks)[0]().features, "last")
+        self.assertEqual(self.prepare(features="first", **networks)[0]().features, "first")
+        self.assertRaisesRegex(ValueError, "no layer 'head'.*'last'", self.prepare, features="head", **networks)
+
+    def test_bce_gets_the_logits_before_a_last_sigmoid_even_if_that_rounds_to_one(self):
+        discriminator = nn.Sequential(nn.Conv2d(3, 1, 32), nn.Sigmoid(), nn.Flatten(0))
+        nn.init.constant_(discriminator[0].bias, 40)
+        builder, _ = self.prepare(discriminator=discriminator)
+        images = torch.randn(2, 3, 32, 32)
+        labels = torch.eye(3)[:2]
+        assert_close(builder().judge("D", images, labels), discriminator[0](images).flatten())
+        assert_close(builder(adversarial="lsgan").judge("D", images, labels), torch.ones(2))
+
+    def test_other_probabilities_are_refused(self):
+        last = nn.Sequential(nn.Conv2d(3, 1, 32), nn.Sigmoid())
+        with self.assertRaisesRegex(divco.InputError, "hinge needs logits"):
+            self.prepare(discriminator=last, parameters={"adversarial": ["bce", "hinge"]})
+        averaged = nn.Sequential(nn.Conv2d(3, 1, 8), nn.Sigmoid(), nn.AdaptiveAvgPool2d(1))
+        self.assertRaisesRegex(divco.InputError, "bce needs logits", self.prepare, discriminator=averaged)
+
+    def test_an_encoder_must_pass_gradients_on(self):
+        class Detached(nn.Module):
+            def forward(self, images):
+                return images.detach()
+
+        self.assertRaisesRegex(ValueError, "no gradient", self.prepare, encoder=Detached())
+
+
+class Settings(WithoutProgram):
+    def list_terms(self, builder, **arguments):
+        step = builder(**arguments)
+        images = torch.randn(2, 3, 32, 32)
+        batch = {"input": images, "target": images}
+        return {name: step.weights.get(name, 1) for name in step.d(batch) | step.g(batch)}
+
+    def test_fields_of_the_built_in_tasks_become_arguments(self):
+        given = {"tau": 0.1, "negatives": 4, "model": {"latent_dim": 8, "image_size": 16}, "arguments": {"r1": 1}}
+        own = _own_networks.Settings.translate(given, {"objective": ["divco", "none"], "radius": [0.1]})
+        arguments = {"arguments.negatives": 4, "arguments.latent_dim": 8, "arguments.r1": 1}
+        self.assertEqual(own.fixed, {"tau": 0.1, "model.image_size": 16, **arguments})
+        self.assertEqual(list(own.searched), ["arguments.objective", "radius"])
+
+    def test_the_objective_chooses_the_terms(self):
+        builder, _ = self.prepare("paired", generator=Translator(nn.Conv2d(3 + 6, 3, 1)))
+        plain = {"real": 1, "fake": 1, "adv": 1, "l1": 10}
+        self.assertEqual(self.list_terms(builder), plain | {"contra": 0.3})
+        self.assertEqual(self.list_terms(builder, objective="mode_seeking"), plain | {"ms": 0.01})
+        self.assertEqual(self.list_terms(builder, lambda_ms=2), plain | {"contra": 0.3, "ms": 2})
+        self.assertEqual(self.list_terms(builder, objective="none", lambda_l1=3, r1=8), plain | {"l1": 3, "r1": 4})
+
+    def test_what_no_recipe_has_is_refused_all_at_once(self):
+        with self.assertRaises(divco.InputError) as raised:
+            self.prepare(shards={"negatives": 2}, lambda_z=1, parameters={"model.image_size": [16, 32]})
+        fields = {error.field for error in raised.exception.errors}
+        self.assertEqual(fields, {"shards.negatives", "lambda_z", "model.image_size"})
+
+    def test_no_setting_is_dropped(self):
+        with self.assertRaises(divco.InputError) as raised:
+            self.prepare(
+                generator=Generator(),
+                discriminator=Discriminator(),
+                objective="none",
+                negatives=4,
+                lambda_l1=1,
+                model={"width": 4},
+                parameters={"tau": divco.uniform(0.1, 1), "r1": np.array([0, -1]), "adversarial": ["wasserstein"]},
+            )
+        fields = {error.field for error in raised.exception.errors}
+        self.assertEqual(fields, {"negatives", "lambda_l1", "width", "tau", "r1", "adversarial"})
+
+    def test_a_generator_without_latents_has_no_objective(self):
+        with self.assertRaisesRegex(divco.InputError, "lambda_contra.*no latents"):
+            self.prepare("paired", generator=translator(), lambda_contra=1)
+        with self.assertRaisesRegex(divco.InputError, "objective.*takes none"):
+            self.prepare("paired", generator=translator(), objective="mode_seeking")
+
+
+def draw_published_rows(name):
+    images = torch.rand(16, 1, 32, 32, generator=torch.Generator().manual_seed(0)) * 2 - 1
+    if name == "unet":
+        return [{"input": image, "target": -image} for image in images]
+    return [{"image": image, "label": row % 4} for row, image in enumerate(images)]
+
+
+class PublishedGans(WithoutProgram):
+    """Trains them in this process, with the stand-in for the server."""
+
+    def train(self, name, workers):
+        torch.manual_seed(1)
+        generator, discriminator = (create() for create in published.GANS[name])
+        task = "paired" if name == "unet" else "class_conditional"
+        grey = {"channels": 1, "input_channels": 1, "labels": None if name == "unet" else 4}
+        builder, sizes = self.prepare(task, grey, generator=generator, discriminator=discriminator)
+        self.assertEqual((builder.sizes.latent_dim, sizes), (0 if name == "unet" else 10, {}))
+
+        def create():
+            step = copy.deepcopy(builder)()
+            step.load_data = lambda: draw_published_rows(name)
+            return step
+
+        trial = Trial(create, workers=workers).train(2, audits=[1])
+        return trial, builder
+
+    def test_all_weights_train_to_the_same_bits_on_one_and_two_workers(self):
+        layers = {"unet": None, "resnet": "last", "shuffle": "model.8", "pooled": "last", "maps": "last"}
+        for name, layer in layers.items():
+            with self.subTest(name):
+                trial, builder = self.train(name, workers=1)
+                self.assertEqual((builder.features, trial.probed["warnings"]), (layer, []))
+                self.assertEqual("contra" in trial.probed["terms"]["g"], name != "unet")
+                weights, _ = trial.save()
+                kept = [key for key, first in builder().named_parameters() if torch.equal(first, weights[key])]
+                self.assertEqual([key for key in kept if weights[key].dim() > 1], [])
+                self.assertEqual(self.train(name, workers=2)[0].hash(), trial.hash())
+
+
+class Trainings(InFolder):
+    SMALL = {"steps": 2, "batch_size": 8, "shards": {"data": 2}, "progress": False}
+
+    def test_the_short_form_has_the_weights_of_its_recipe_and_each_dial_changes_them(self):
+        generator = models.ResidualGenerator(2, 8, 3, 2, 6)
+        discriminator = models.ProjectionDiscriminator(2, 8, 3, 2)
+        write_images("photos", "cats", "dogs")
+        search = {"lambda_contra": [0.5, 2], "tau": [0.1, 1], "radius": [0.01, 0.5]}
+        networks = {"generator": generator, "discriminator": discriminator}
+        sweep = divco.run("photos", **networks, negatives=3, method="grid", parameters=search, **self.SMALL)
+        hashes = {tuple(sweep[i].parameters[dial] for dial in search): sweep[i].weights_sha256 for i in range(8)}
+        self.assertEqual(len(set(hashes.values())), 8)
+
+        contrastive = losses.Contrastive(tau=0.1, radius=0.5, negatives=3, every=8)
+        step = recipes.Classes(generator, discriminator, 2, latent_dim=6, adversarial="bce", contrastive=contrastive)
+        two = {"devices": "cpu:2", "resources": {"workers": 2}}
+        recipe = divco.run("photos", step=step, model={"image_size": 8}, lambda_contra=2, **two, **self.SMALL)
+        self.assertEqual(recipe[0].weights_sha256, hashes[2, 0.1, 0.5])
+
+    def test_two_domains_with_an_encoder_and_a_search_of_the_objective(self):
+        generators = tuple(Translator(nn.Conv2d(3 + 2, 3, 1)) for _ in "ab")
+        nn.init.constant_(generators[1].layers[0].bias, 5)
+        write_images("domains", "trainA", "trainB")
+        sweep = divco.run(
+            "domains",
+            task="unpaired",
+            generator=generators,
+            encoder=nn.Conv2d(3, 2, 8, 8),
+            model={"width": 2, "image_size": 16},
+            tau=0.1,
+            method="grid",
+            parameters={"objective": ["divco", "mode_seeking"]},
+            **self.SMALL,
+        )
+        terms = [sweep[index].metrics.keys() & {"loss_contra", "loss_ms"} for index in range(2)]
+        self.assertEqual(terms, [{"loss_contra"}, {"loss_ms"}])
+        trained = copy.deepcopy(generators)
+        sweep.best.load_into(trained)
+        for before, after in zip(generators, trained):
+            self.assert_trained(before, after)
+            assert_close(after.state_dict(), before.state_dict(), atol=0.01, rtol=0)
+
+    def test_published_gans(self):
+        images = np.random.default_rng(0).integers(256, size=(16, 32, 32), dtype=np.uint8)
+        divco.write_pack("classes.pack", images, classes=[0, 1, 2, 3] * 4)
+        divco.write_pack("pairs.pack", images, inputs=255 - images)
+        for name, classes in published.GANS.items():
+            with self.subTest(name):
+                generator, discriminator = (create() for create in classes)
+                source = "pairs.pack" if name == "unet" else "classes.pack"
+                best = divco.run(source, generator=generator, discriminator=discriminator, **self.SMALL).best
+                trained = [create() for create in classes]
+                best.load_into(*trained)
+                self.assert_trained(generator, trained[0])
+                self.assert_trained(discriminator, trained[1])
+                distance = F.l1_loss(next(trained[0].parameters()), next(generator.parameters()))
+                self.assertLess(distance, 0.01)
+
+
+if __name__ == "__main__":
+    unittest.main()
