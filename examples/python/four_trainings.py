@@ -102,7 +102,7 @@ def vocoder():
         tones = torch.sin(2 * torch.pi * (torch.randint(1, 24, [3, 1]) * time / HOP + torch.rand(3, 1)))
         wave = 0.3 * torch.rand(1, 3) @ tones + 0.005 * torch.randn(len(time))
         clips.append({"wave": wave, "spectrum": spectrogram(wave[0])})
-    divco.write_pack("chords", clips, crop={"wave": 32 * HOP, "spectrum": 32}, held_out=40)
+    divco.write_tensor_pack("chords", clips, crop={"wave": 32 * HOP, "spectrum": 32}, held_out=40)
     return train("chords", Vocoder(), steps=1500)
 
 
@@ -145,7 +145,7 @@ def volumes():
         noisy = torch.tensor([-0.7, 0, 0.7])[tissues] + 0.15 * torch.randn(tissues.shape)
         scans.append({"t1": noisy, "t2": torch.tensor([0, 0.8, -0.8])[tissues]})
     crop = dict.fromkeys(["t1", "t2"], (16, 16, 16))
-    divco.write_pack("scans", scans, crop=crop, mirror=dict.fromkeys(crop, (-3, -2, -1)), held_out=10)
+    divco.write_tensor_pack("scans", scans, crop=crop, mirror=dict.fromkeys(crop, (-3, -2, -1)), held_out=10)
     return train("scans", VolumeTranslation(), steps=600)
 
 

@@ -68,7 +68,7 @@ def prepare(create, batch_size, draw_row):
     step = create()
     rows = [draw_row(row) for row in range(64)]
     batch = torch.utils.data.default_collate(rows[:batch_size])
-    divco.write_pack("rows", rows, held_out=1)
+    divco.write_tensor_pack("rows", rows, held_out=1)
     optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network in (step.G, step.D)}
     has_average = "average" in getattr(step, "optimizers", {}).get("G", {})
     averages = [weight.detach().clone() for weight in step.G.parameters()]

@@ -254,7 +254,7 @@ public sealed class SweepSourceTests : IDisposable
         foreach (var change in (string[])["dataset.flip=true", "model.image_size=64"])
         {
             var refused = await Divco.RunAsync([.. shapes, pack, "--set", change]);
-            Assert.Mentions(refused.Error, change.Split('=')[0], "write_pack");
+            Assert.Mentions(refused.Error, change.Split('=')[0], "write_tensor_pack");
         }
     }
 

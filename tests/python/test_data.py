@@ -66,7 +66,7 @@ class Data(unittest.TestCase):
     def test_volumes_of_different_sizes(self):
         rows = ((small, enlarge(small, 3)) for small in (torch.randn(1, 3 + i, 5, 4) for i in range(10)))
         crop = {"input": (2, 2, 2), "target": (6, 6, 6)}
-        divco.write_pack("volumes", rows, crop=crop, mirror=dict.fromkeys(crop, (1, 3)), held_out=0.2)
+        divco.write_tensor_pack("volumes", rows, crop=crop, mirror=dict.fromkeys(crop, (1, 3)), held_out=0.2)
         self.check("volumes", nn.ConvTranspose3d)
 
     def test_dataset(self):

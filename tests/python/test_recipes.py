@@ -87,9 +87,7 @@ def create_super_resolution():
 
 
 def create_tokenizer():
-    step = recipes.Tokenizer(
-        models.Encoder(1, 4), models.Decoder(1, 4), models.PatchDiscriminator(1, 0, 4), codes=16
-    )
+    step = recipes.Tokenizer(models.Encoder(1, 4), models.Decoder(1, 4), models.PatchDiscriminator(1, 0, 4), codes=16)
     return step, draw_images("image", side=16)
 
 
@@ -126,7 +124,9 @@ class Comparison(unittest.TestCase):
         _, rows = create()
         with tempfile.TemporaryDirectory() as folder:
             source = f"{folder}/rows.pack"
-            divco.write_pack(source, [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)])
+            divco.write_tensor_pack(
+                source, [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)]
+            )
             steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
             settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
             found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)

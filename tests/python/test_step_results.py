@@ -277,19 +277,19 @@ class Commands(InFolder):
 
     def test_tensors(self):
         clips = [{"mel": torch.randn(20, 30), "wave": torch.randn(1, 480)} for _ in range(12)]
-        divco.write_pack("voices", clips, held_out=4)
+        divco.write_tensor_pack("voices", clips, held_out=4)
         best = run("voices", Vocoder()).best
         self.assertEqual(PIL.Image.open(io.BytesIO(best.picture().png)).format, "PNG")
 
         mel = torch.randn(1, 20, 30)
-        divco.write_pack("new.pack", [{"mel": mel[0]}])
+        divco.write_tensor_pack("new.pack", [{"mel": mel[0]}])
         best.generate("out", input="new.pack")
         trained = Vocoder()
         best.load_into(trained)
         for name, expected in trained.sample({"mel": mel}).items():
             torch.testing.assert_close(torch.tensor(np.load(f"out/{name}/0000.npy")), expected[0])
 
-        divco.write_pack("other.pack", [{"wave": torch.randn(1, 480)}])
+        divco.write_tensor_pack("other.pack", [{"wave": torch.randn(1, 480)}])
         self.assertRaisesRegex(RuntimeError, "no 'mel'.*wave", best.generate, input="other.pack")
 
     def test_a_dataset_with_labels_and_an_adapter(self):

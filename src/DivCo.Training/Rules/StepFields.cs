@@ -95,7 +95,7 @@ public static class StepFields
     {
         if (IsShared(path))
         {
-            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_pack";
+            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_tensor_pack";
         }
 
         var advice = path.Split('.') switch

@@ -34,6 +34,7 @@ __all__ = [
     "uniform",
     "update",
     "write_pack",
+    "write_tensor_pack",
 ]
 
 _IMPORTED_LATER = {
@@ -42,11 +43,12 @@ _IMPORTED_LATER = {
     "number": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
+    "write_tensor_pack": ".packs",
 }
 
 if typing.TYPE_CHECKING:
     from .networks import ExportError
-    from .packs import write_pack
+    from .packs import write_pack, write_tensor_pack
     from .steps import after, number, update
 else:
 

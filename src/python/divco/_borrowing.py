@@ -35,7 +35,9 @@ def _check(module):
     for name, layer in module.named_modules():
         # The first call changes the class of a lazy layer and of its weights.
         if isinstance(layer, nn.modules.lazy.LazyModuleMixin) and hasattr(layer, "_initialize_hook"):
-            raise ValueError(f"{owner}'s lazy layer {name!r} has no shape yet; call the network once before you pass it")
+            raise ValueError(
+                f"{owner}'s lazy layer {name!r} has no shape yet; call the network once before you pass it"
+            )
     if any(map(_was_created_for_inference, module.parameters())):
         raise ValueError(
             f"{owner} has weights that were created in torch.inference_mode, so it can't be trained; "

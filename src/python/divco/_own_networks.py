@@ -407,7 +407,10 @@ def _check_use(
             takes_it = adversarial == "lsgan" or (adversarial == "bce" and verdict.ends_in_sigmoid)
             if verdict.is_probability and not takes_it:
                 advice = "remove its last sigmoid or softmax, or use 'lsgan'"
-                yield "adversarial", f"{adversarial} needs logits, but the discriminator returns probabilities; {advice}"
+                yield (
+                    "adversarial",
+                    f"{adversarial} needs logits, but the discriminator returns probabilities; {advice}",
+                )
 
 
 def _check_encoder(encoder: Any, sizes: Sizes) -> None:

@@ -1,4 +1,4 @@
-"""Writes packs of named tensors, for `write_pack`. Needs only NumPy."""
+"""Writes packs of named tensors, for `write_tensor_pack`. Needs only NumPy."""
 
 import contextlib
 import heapq
@@ -48,7 +48,7 @@ class Rows:
 
 
 def write_tensors(path, sources, *, names=None, crop=None, mirror=None, ranges=None, held_out=None):
-    """Writes a stream for each `Rows` in `sources`, and returns the hashes of the packs. See `write_pack`."""
+    """Writes a stream for each `Rows` in `sources`, and returns the hashes of the packs. See `write_tensor_pack`."""
     if held_out is not None and path.suffix == ".pack":
         raise ValueError(f"path is {path}, but held_out writes {' and '.join(_FILES)}; give a folder")
     keys = _name_streams(sources, names)
@@ -173,7 +173,7 @@ class _Tensor:
         if array.ndim != len(self.shape) or any(shape[axis] != self.shape[axis] for axis in whole):
             raise ValueError(
                 f"{name} has shape {shape}, but row 0 has {self._first_shape}; "
-                "pad it, or use divco.write_pack with crop= for the axes that differ"
+                "pad it, or use divco.write_tensor_pack with crop= for the axes that differ"
             )
         if any(shape[axis] < self.shape[axis] for axis in self.cropped):
             raise ValueError(f"{name} has shape {shape}, less than its crop {self.shape}; pad it, or leave the row out")
@@ -211,7 +211,9 @@ def _choose_names(values):
     if len(values) == 2:
         is_label = np.ndim(values[1]) <= 1 and np.ndim(values[1]) < np.ndim(values[0])
         return ["image", "label"] if is_label else ["input", "target"]
-    raise ValueError(f"row 0 is a tuple of {len(values)}; return dictionaries, or use divco.write_pack with names=")
+    raise ValueError(
+        f"row 0 is a tuple of {len(values)}; return dictionaries, or use divco.write_tensor_pack with names="
+    )
 
 
 def _check_names(firsts):

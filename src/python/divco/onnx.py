@@ -161,7 +161,9 @@ def _compare(model, network, batches):
     session = onnxruntime.InferenceSession(model.SerializeToString(), providers=["CPUExecutionProvider"])
     draws_noise = any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node)
     if draws_noise:
-        warnings.warn("the network draws noise, so only the shapes of ONNX Runtime's results were checked", stacklevel=5)
+        warnings.warn(
+            "the network draws noise, so only the shapes of ONNX Runtime's results were checked", stacklevel=5
+        )
     for batch in batches:
         results = session.run(None, {name: tensor.numpy() for name, tensor in batch.items()})
         for found, expected in zip(map(torch.from_numpy, results), _run(network, batch.values()), strict=True):

@@ -19,6 +19,8 @@ import numpy as np
 from ._pack_file import PackFile, check_floats, check_range
 from ._tensor_packs import Rows, write_tensors
 
+__all__ = ["write_pack", "write_tensor_pack"]
+
 _TYPES = ("uint8", "uint16", "int16", "float32")
 _MAX_CHANNELS = 256
 _MAX_SIDE = 16_384
@@ -40,12 +42,8 @@ def write_pack(
     input_range=None,
     input_label_map=None,
     channels_last=False,
-    crop=None,
-    mirror=None,
-    independent=None,
-    held_out=None,
 ):
-    """Writes a pack, and returns its SHA-256. Only one sample is in memory at a time.
+    """Writes a pack of images, and returns its SHA-256. Only one sample is in memory at a time.
 
     If anything fails, an existing pack stays as it was.
 
@@ -68,21 +66,6 @@ def write_pack(
         input_range, input_label_map: The same for inputs.
         channels_last: True if the arrays are [height, width, channels].
 
-    For your own step, `images` can be any `Dataset` or iterable of dictionaries or tuples.
-    The pack then has named tensors of any rank: the step gets
-    floats as float32, and whole numbers as int64. See docs/packs.md. Such a pack takes these arguments:
-        names: The names of the elements of tuples. By default "image", "image" and "label", or "input" and "target".
-        crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or {"video":
-            (8, None, 64, 64)}.
-            None keeps an axis whole.
-            The crops of a row show the same part, and rows may differ in size along these axes.
-        mirror: The axes that are mirrored together at random, such as {"small": -1, "large": -1}.
-        range: The two values of a tensor that become -1 and 1, such as {"image": (0, 255)}.
-        independent: A list of more data sets with other tensors, whose rows are drawn independently.
-        held_out: The number of rows of each data set, or their share, to hold out for testing.
-            `path` is then a folder, which gets train.pack
-            and test.pack. The result is the hash of train.pack.
-
     Raises:
         ValueError: An argument or an array can't be used. The message names it, and says what to do.
     """
@@ -93,26 +76,8 @@ def write_pack(
         if values is not None
     }
     images = Rows(images)
-    if images.have_names() or any(option is not None for option in (crop, mirror, independent, held_out)):
-        for_images = {
-            "label_map": label_map,
-            "input_range": input_range,
-            "input_label_map": input_label_map,
-            "channels_last": channels_last or None,
-        }
-        if unused := [name for name, value in (given | for_images).items() if value is not None]:
-            raise ValueError(
-                f"{', '.join(unused)} can't be used with rows of named tensors; put all tensors into the rows, "
-                "as the step needs them"
-            )
-        if not isinstance(independent, (list, tuple, type(None))):
-            raise ValueError(
-                f"independent is a {type(independent).__name__}; give a list of data sets, "
-                "such as independent=[paintings]"
-            )
-        streams = [images, *map(Rows, independent or [])]
-        return write_tensors(path, streams, names=names, crop=crop, mirror=mirror, ranges=range, held_out=held_out)[0]
-
+    if images.have_names():
+        raise ValueError("images has rows of several or named tensors; give arrays, or call divco.write_tensor_pack")
     if len(given) > 1:
         raise ValueError(f"{' and '.join(given)} can't be combined; give one of them")
     if inputs is None and (input_range is not None or input_label_map is not None):
@@ -145,6 +110,36 @@ def write_pack(
         positions = {name: position for position, name in enumerate(names)}
         rows = [(*size, positions.get(label, 0)) for size, label in zip(sizes, labels)]
         return pack.finish(rows, {"kind": kind, **meaning, "parts": [part.description for part in parts]})
+
+
+def write_tensor_pack(path, rows, *, names=None, crop=None, mirror=None, range=None, independent=None, held_out=None):
+    """Writes a pack of named tensors of any rank for your own step, and returns its SHA-256. See docs/packs.md.
+
+    The step gets floats as float32, and whole numbers as int64. If anything fails, an existing pack stays as it was.
+
+    Args:
+        path: File to write or replace. Its name ends with .pack.
+        rows: Any `Dataset` or iterable of dictionaries, tuples or arrays.
+        names: The names of the elements of tuples. By default "image", "image" and "label", or "input" and "target".
+        crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or
+            {"video": (8, None, 64, 64)}. None keeps an axis whole.
+            The crops of a row show the same part, and rows may differ in size along these axes.
+        mirror: The axes that are mirrored together at random, such as {"small": -1, "large": -1}.
+        range: The two values of a tensor that become -1 and 1, such as {"image": (0, 255)}.
+        independent: A list of more data sets with other tensors, whose rows are drawn independently.
+        held_out: The number of rows of each data set, or their share, to hold out for testing.
+            `path` is then a folder, which gets train.pack and test.pack. The result is the hash of train.pack.
+
+    Raises:
+        ValueError: An argument or a row can't be used. The message names it, and says what to do.
+    """
+    if not isinstance(independent, (list, tuple, type(None))):
+        raise ValueError(
+            f"independent is a {type(independent).__name__}; give a list of data sets, such as independent=[paintings]"
+        )
+    streams = [Rows(rows), *map(Rows, independent or [])]
+    options = {"names": names, "crop": crop, "mirror": mirror, "ranges": range, "held_out": held_out}
+    return write_tensors(pathlib.Path(path), streams, **options)[0]
 
 
 class _Part:
@@ -240,7 +235,7 @@ def _write_sample(pack, number, parts, images):
     if first != last:
         raise ValueError(
             f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them, "
-            "or write rows of named tensors for your own step"
+            "or call divco.write_tensor_pack for your own step"
         )
     pack.append(f"images[{number}]", arrays)
     return first

@@ -74,7 +74,7 @@ internal sealed class StepGeneration(
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"--input {string.Join(' ', paths)}: expected one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_pack"
+                $"--input {string.Join(' ', paths)}: expected one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_tensor_pack"
             );
         }
 

@@ -24,14 +24,14 @@ internal static class ImageFolder
             return request.HeldOut == 0
                 ? new DataPack(root, request)
                 : throw new DatasetException(
-                    $"dataset.held_out is {request.HeldOut}, but {root} is a pack, which has its own test rows; remove the field, and pass held_out to divco.write_pack."
+                    $"dataset.held_out is {request.HeldOut}, but {root} is a pack, which has its own test rows; remove the field, and pass held_out to divco.write_tensor_pack."
                 );
         }
 
         return request.Kind != DatasetKind.Tensors
             ? new FolderSource(FolderTree.Open(root), request)
             : throw new DatasetException(
-                $"dataset.path: {root} has no train.pack, which task tensors needs; write one with divco.write_pack, or use another task for images."
+                $"dataset.path: {root} has no train.pack, which task tensors needs; write one with divco.write_tensor_pack, or use another task for images."
             );
     }
 

@@ -5,7 +5,7 @@ using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Tests.Data.Packs;
 
-/// <summary>Packs of named tensors, from <c>divco.write_pack</c> to the batches of a step.</summary>
+/// <summary>Packs of named tensors, from <c>divco.write_tensor_pack</c> to the batches of a step.</summary>
 public sealed class TensorPackTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
@@ -24,7 +24,7 @@ public sealed class TensorPackTests : IDisposable
             """
             row = {name: np.array([np.iinfo(name).min, np.iinfo(name).max], name) for name in "uint8 int8 uint16 int16 int32".split()}
             row |= {"half": np.float16([0.5, -3]), "double": 0.25, "long": -2**52 - 1, "truth": True, "swapped": np.array([258], ">i2")}
-            divco.write_pack("train.pack", [row | {"scaled": np.uint8([0, 150, 255])}], range={"scaled": (0, 200)})
+            divco.write_tensor_pack("train.pack", [row | {"scaled": np.uint8([0, 150, 255])}], range={"scaled": (0, 200)})
             """
         );
         Dictionary<string, double[]> expected = new()
@@ -52,7 +52,7 @@ public sealed class TensorPackTests : IDisposable
         var source = Write(
             """
             rows = [{"wave": np.arange(n)[None], "mel": np.arange(n // 4 + 1)[:, None] + [0, 100], "n": n} for n in (12, 18, 23, 28)]
-            divco.write_pack("train.pack", rows, crop={"wave": 12, "mel": (3, None)})
+            divco.write_tensor_pack("train.pack", rows, crop={"wave": 12, "mel": (3, None)})
             """
         );
         var rows = BatchValues.Draw(source, steps: 40);
@@ -74,7 +74,7 @@ public sealed class TensorPackTests : IDisposable
             small = np.tensordot([100, 10, 1], np.indices((3, 3, 3)), 1)
             large = small.repeat(2, 0).repeat(3, 2)[None].astype(np.float32)
             crop = {"small": (2, 2, 2), "large": (4, 2, 6)}
-            divco.write_pack("train.pack", [(small, large)] * 4, names=list(crop), crop=crop, mirror=dict.fromkeys(crop, (-3, -1)))
+            divco.write_tensor_pack("train.pack", [(small, large)] * 4, names=list(crop), crop=crop, mirror=dict.fromkeys(crop, (-3, -1)))
             """
         );
         var rows = BatchValues.Draw(source, steps: 80);
@@ -93,7 +93,7 @@ public sealed class TensorPackTests : IDisposable
     public void Streams_are_independent_and_held_out_rows_never_train()
     {
         var source = Write(
-            """divco.write_pack(".", range(5), independent=[[(i, -i) for i in range(10)]], names=["a", "b", "c"], held_out=2)"""
+            """divco.write_tensor_pack(".", range(5), independent=[[(i, -i) for i in range(10)]], names=["a", "b", "c"], held_out=2)"""
         );
         var rows = BatchValues.Draw(source, steps: 60);
         Assert.All(rows, row => Assert.Equal(0, row["b"][0] + row["c"][0]));
@@ -108,7 +108,7 @@ public sealed class TensorPackTests : IDisposable
     [Fact]
     public void An_upload_gives_the_same_rows_and_identity()
     {
-        var source = Write("""divco.write_pack(".", np.arange(60).reshape(6, 10), crop={"image": 3}, held_out=1)""");
+        var source = Write("""divco.write_tensor_pack(".", np.arange(60).reshape(6, 10), crop={"image": 3}, held_out=1)""");
         var (list, packs) = UploadedImages.Prepare([Request]);
         Assert.Equal(2, packs.Count);
         foreach (var (sha256, path) in packs)
@@ -129,13 +129,13 @@ public sealed class TensorPackTests : IDisposable
     {
         var source = Write(
             """
-            divco.write_pack("train.pack", [{"x": [1.0, 2.0]}] * 2)
+            divco.write_tensor_pack("train.pack", [{"x": [1.0, 2.0]}] * 2)
             with open("train.pack", "r+b") as file:
                 file.seek(9)
                 file.write(b"?")
-            divco.write_pack("test.pack", [{"x": [1.0, 2.0, 3.0]}])
+            divco.write_tensor_pack("test.pack", [{"x": [1.0, 2.0, 3.0]}])
             divco._tensor_packs.check_floats = lambda name, array: array
-            divco.write_pack("nan.pack", [{"x": np.float16([np.nan, 0, 0])}], crop={"x": 1})
+            divco.write_tensor_pack("nan.pack", [{"x": np.float16([np.nan, 0, 0])}], crop={"x": 1})
             """
         );
         Assert.Mentions(Assert.Throws<DatasetException>(() => BatchValues.ReadRow(source, 1)).Message, "sample 1");
@@ -154,7 +154,7 @@ public sealed class TensorPackTests : IDisposable
             """
             import pathlib
             row = {"x": np.zeros(8), "y": np.zeros((2, 16))}
-            divco.write_pack(".", [row] * 3, held_out=1)
+            divco.write_tensor_pack(".", [row] * 3, held_out=1)
             read = lambda: {path: path.read_bytes() for path in pathlib.Path().glob("*pack*")}
             old = read()
             for named, rows, options in [
@@ -174,13 +174,12 @@ public sealed class TensorPackTests : IDisposable
                 ("mirror['x']", [row], {"mirror": {"x": 1}}),
                 ("range['x']", [row], {"range": {"x": (1, 1)}}),
                 ("different names", [row], {"independent": [[row]]}),
-                ("classes", [row], {"classes": [1]}),
                 ("len()", iter([row]), {}),
                 ("held out", [row], {}),
                 ("0 rows", [], {}),
             ]:
                 try:
-                    divco.write_pack(".", rows, held_out=1, **options)
+                    divco.write_tensor_pack(".", rows, held_out=1, **options)
                     raise AssertionError(f"accepted: {named}")
                 except ValueError as error:
                     assert named in str(error), (named, error)
