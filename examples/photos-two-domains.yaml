@@ -17,6 +17,7 @@ spec:
       path: seasons            # relative to this file, or absolute
     model: {image_size: 32, width: 8}    # up to 1024, or [height, width], and width 32 or 64, with a GPU
     optimizer: {lr: 5e-4}
+    optimizers: {D_content: {lr: 2e-4}}
     batch_size: 4
     negatives: 4
     steps: 240

@@ -15,6 +15,7 @@ spec:
     dataset: {name: sneakers-to-boots}
     model: {width: 8}
     optimizer: {lr: 5e-4}
+    optimizers: {D_content: {lr: 2e-4}}
     batch_size: 4
     negatives: 4
     steps: 240

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../sweep.schema.json
 # Translates labels of facades to photos with the settings of DivCo's released code. The baseline `latent_regression` is BicycleGAN.
-# For maps, set path: maps and steps: 219200. Needs a GPU. docs/paper.md lists what still differs.
+# For maps, set path: maps, steps: 219200 and decay_from: 109600. Needs a GPU. docs/paper.md lists what still differs.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: paper-facades}
@@ -17,7 +17,7 @@ spec:
     model: {image_size: 256, width: 64, latent_dim: 8, architecture: bicycle_gan}
     batch_size: 1                     # one condition; a step takes two pairs
     steps: 80000                      # 400 epochs
-    optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear}
+    optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear, decay_from: 40000}
     precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 4000}
     evaluation: {every: 20000, samples: 1000, images_per_step: 100}

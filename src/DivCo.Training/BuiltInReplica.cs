@@ -30,7 +30,7 @@ public sealed class BuiltInReplica : Replica
         Device = device.WithPrecision(config.Precision);
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device), config.Optimizer);
+        _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device));
     }
 
     public override Dataset Dataset { get; }

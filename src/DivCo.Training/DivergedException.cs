@@ -1,4 +1,5 @@
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training;
 
@@ -18,9 +19,9 @@ public sealed class DivergedException(string message) : Exception(message)
         var others = names.Count > 1 ? $" (not finite either: {string.Join(", ", names.Skip(1))})" : "";
         var advice = config.Step is null
             ? FormattableString.Invariant(
-                $"lower optimizer.lr (now {config.Optimizer.LearningRate}) or the weights of the losses"
+                $"lower optimizer.lr (now {config.GetOptimizer(TrainedNetworks.Generator).LearningRate}) or the weights of the losses, or set optimizer.clip"
             )
-            : "check the roots, logarithms and divisions in the step, lower optimizers.NAME.lr, or set optimizers.NAME.clip";
+            : "check the roots, logarithms and divisions in the step, lower optimizer.lr, or set optimizer.clip";
         throw new DivergedException(
             FormattableString.Invariant(
                 $"{names[0]} became {(double.IsNaN(losses[names[0]]) ? "NaN" : "infinite")} at step {step}{others}: the training has diverged; {advice}"

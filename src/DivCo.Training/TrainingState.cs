@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
@@ -18,7 +19,9 @@ internal sealed class TrainingState : IDisposable
     private static readonly Scalar _rest = 0.9.ToScalar();
 
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
-    private readonly OptimizerConfig _config;
+
+    /// <summary>For each update, its tensors in groups whose optimizers have equal settings. A GPU trains each group with one kernel.</summary>
+    private readonly IGrouping<OptimizerConfig, FlatTensors>[][] _groups;
     private readonly RunningAverage _average;
     private readonly List<(int Update, UpdateLosses Losses)> _pending = [];
     private readonly Dictionary<(int Update, bool HasContrast), Tensor> _lossValues = [];
@@ -28,16 +31,16 @@ internal sealed class TrainingState : IDisposable
     /// <summary>The part of the state that isn't in tensors, at the time of the backup. Null if there is no backup.</summary>
     private Progress? _backedUp;
 
-    public TrainingState(GanTask task, OptimizerConfig config)
+    public TrainingState(GanTask task)
     {
         Task = task;
         foreach (var tensors in task.Updates.SelectMany(update => update.Trained).Distinct())
         {
-            _optimizers.Add(tensors, new Adam(config, tensors));
+            _optimizers.Add(tensors, new Adam(GetOptimizer(tensors), tensors));
         }
 
-        _config = config;
-        _average = new RunningAverage(task.Generating, config.Average);
+        _groups = [.. task.Updates.Select(update => update.Trained.GroupBy(GetOptimizer).ToArray())];
+        _average = new RunningAverage(task.Generating, task.Config.GetOptimizer(TrainedNetworks.Generator).Average);
         Canonical = new CanonicalState(new CanonicalFile(Weights), new CanonicalFile(Moments));
         _backup = new StepBackup(task.Device);
     }
@@ -252,27 +255,53 @@ internal sealed class TrainingState : IDisposable
         }
     }
 
+    private OptimizerConfig GetOptimizer(FlatTensors tensors) => Task.Config.GetOptimizer(Task.GetNetwork(tensors));
+
     private void Train(int index, Tensor gradient)
     {
-        var update = Task.Updates[index];
-        var clipped = Task.Device.ComputeExactly(() => GradientClipping.Apply(gradient, update.ClipNorm));
+        var gradients = Task.Device.ComputeExactly(() => Clip(Task.Updates[index], gradient));
         var numbers = Task.Inputs.GetOrCreate(nameof(Adam), NumbersOf)[0];
-        var offset = Task.Updates.Take(index).Sum(earlier => 1 + earlier.Trained.Count);
-        Adam.Step(
-            [.. update.Trained.Select(tensors => _optimizers[tensors])],
-            clipped,
-            numbers.narrow(0, offset, 1 + update.Trained.Count)
-        );
+        var offset = _groups.Take(index).SelectMany(groups => groups).Sum(group => 1 + group.Count());
+        foreach (var group in _groups[index])
+        {
+            Adam.Step(
+                [.. group.Select(tensors => _optimizers[tensors])],
+                [.. group.Select(tensors => gradients[tensors])],
+                numbers.narrow(0, offset, 1 + group.Count())
+            );
+            offset += 1 + group.Count();
+        }
+    }
+
+    /// <summary>Divides an update's gradient among its tensors, and limits the norm of each network's part.</summary>
+    private Dictionary<FlatTensors, Tensor> Clip(GanUpdate update, Tensor gradient)
+    {
+        var parts = gradient.split([.. update.Trained.Select(tensors => (long)tensors.Layout.Length)]);
+        Dictionary<FlatTensors, Tensor> gradients = [];
+        foreach (var network in update.Trained.Zip(parts).GroupBy(part => Task.GetNetwork(part.First)))
+        {
+            var limit = Task.Config.GetOptimizer(network.Key).ClipNorm;
+            var clipped = GradientClipping.Apply([.. network.Select(part => part.Second)], limit);
+            foreach (var (position, (tensors, _)) in network.Index())
+            {
+                gradients[tensors] = clipped[position];
+            }
+        }
+
+        return gradients;
     }
 
     /// <summary>Returns the learning rates and update counts that Adam needs for all updates of a step, in host memory.</summary>
     private Tensor[] NumbersOf(int step)
     {
         List<double> numbers = [];
-        foreach (var (index, update) in Task.Updates.Index())
+        foreach (var (index, groups) in _groups.Index())
         {
-            numbers.Add(_config.LearningRate * (update.LearningRateScale * _config.Schedule.Factor(step)));
-            numbers.AddRange(update.Trained.Select(tensors => (double)CountUpdates(tensors, step, index)));
+            foreach (var group in groups)
+            {
+                numbers.Add(group.Key.GetRate(step));
+                numbers.AddRange(group.Select(tensors => (double)CountUpdates(tensors, step, index)));
+            }
         }
 
         return [Adam.CreateNumbers(Task.Device, [.. numbers])];

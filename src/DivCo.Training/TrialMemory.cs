@@ -30,7 +30,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     {
         var model = config.Model;
         var weights = CountWeights(config);
-        var averaged = config.Optimizer.Average > 0 ? weights[0] : 0;
+        var averaged = config.GetOptimizer(Rules.TrainedNetworks.Generator).Average > 0 ? weights[0] : 0;
         var contrasts = config.Terms.Any(term => term.Name == ContrastiveLoss.Name);
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
         var grid = new ShardGrid(config.DataShards, config.NegativeShards);

@@ -28,7 +28,7 @@ internal sealed class BareTraining : IDisposable
         ArgumentNullException.ThrowIfNull(dataset);
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        _state = new TrainingState(TaskCatalog.Create(config, dataset, device), config.Optimizer);
+        _state = new TrainingState(TaskCatalog.Create(config, dataset, device));
     }
 
     public int Step => _state.Step;

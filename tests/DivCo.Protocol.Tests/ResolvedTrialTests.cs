@@ -103,24 +103,6 @@ public sealed class ResolvedTrialTests
         Assert.Equal((1.0, 0.1, 10, false), (trial.LambdaMs, trial.LambdaContra, trial.Negatives, trial.HasLambdaZ));
     }
 
-    [Fact]
-    public void The_learning_rate_falls_from_half_of_the_drawn_steps_on()
-    {
-        Assert.Equal(
-            1000,
-            SweepDefaults
-                .Apply(Specs.Of("""{"name": "l", "trial": {"optimizer": {"schedule": "linear"}}}"""))
-                .Trial.Optimizer.DecayFrom
-        );
-        var spec = SweepDefaults.Apply(
-            Specs.Of(
-                """{"name": "l", "parameters": {"steps": {"values": [100, 300]}}, "trial": {"optimizer": {"schedule": "linear"}}}"""
-            )
-        );
-        Assert.False(spec.Trial.Optimizer.HasDecayFrom);
-        Assert.Equal(150, Resolve(spec, ("steps", Value.ForNumber(300))).Optimizer.DecayFrom);
-    }
-
     private static TrialSpec Resolve(SweepSpec spec, params (string Path, Value Value)[] drawn) =>
         SweepDefaults.Resolve(spec, drawn.Select(one => KeyValuePair.Create(one.Path, one.Value)));
 }

@@ -13,8 +13,8 @@ public sealed class UnpairedTrialTests
         Assert.Equal(complete, SweepDefaults.Apply(complete));
         var trial = complete.Trial;
         Assert.Equal(
-            ("sneakers-to-boots", 64, 8, 1, 1e-4),
-            (trial.Dataset.Name, trial.Model.Width, trial.Model.LatentDim, trial.BatchSize, trial.Optimizer.Lr)
+            ("sneakers-to-boots", 64, 8, 1, false),
+            (trial.Dataset.Name, trial.Model.Width, trial.Model.LatentDim, trial.BatchSize, trial.Optimizer.HasLr)
         );
         Assert.Equal(
             ("content", "cross_cycle", 3, 10.0, 0.01),

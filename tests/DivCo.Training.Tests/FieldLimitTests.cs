@@ -29,8 +29,9 @@ public sealed class FieldLimitTests
             Train
         ),
         ["optimizer"] = (
-            "trial.optimizer.lr trial.optimizer.lr_discriminator trial.optimizer.beta1 trial.optimizer.beta2 trial.optimizer.average trial.optimizer.weight_decay",
-            "",
+            "trial.optimizer.lr trial.optimizer.beta1 trial.optimizer.beta2 trial.optimizer.average trial.optimizer.weight_decay "
+                + "trial.optimizer.epsilon trial.optimizer.clip trial.optimizer.warmup trial.optimizer.final_factor",
+            "optimizer.schedule=cosine",
             Train
         ),
         ["steps"] = (

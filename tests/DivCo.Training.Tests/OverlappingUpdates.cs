@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
@@ -6,25 +7,19 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tests;
 
 /// <summary>
-/// An artificial task with two networks, a and b, of one weight each. A step has three updates. The first one
-/// trains a, the second one trains both, and the third one trains b with its own learning rate and a limit
-/// for the gradient. The loss is linear, so the gradients are known: 2 for a, and -3 for b before the limit.
+/// An artificial task with two networks, G and D, of one weight each: a and b. A step has three updates. The first one
+/// trains a, the second one trains both, and the third one trains b. The loss is linear, so the gradients are known: 2 for a, and -3 for b.
 /// </summary>
 internal sealed class OverlappingUpdates : GanTask
 {
-    public const double Scale = 0.4,
-        Limit = 1;
-
-    public OverlappingUpdates()
-        : base(
-            TestTrials.Config().With(Tests.Terms.None),
-            LabelledImages.WithoutImages(new string[23], 1, 32),
-            ComputeDevice.Cpu
-        )
+    /// <param name="config">Has the optimizers.</param>
+    public OverlappingUpdates(TrainingConfig config)
+        : base(config.With(Tests.Terms.None), LabelledImages.WithoutImages(new string[23], 1, 32), ComputeDevice.Cpu)
     {
         A = Allocate(new TensorLayout([new TensorSpec("a", [1], InitialValue.Constant(0))]));
         B = Allocate(new TensorLayout([new TensorSpec("b", [1], InitialValue.Constant(0))]));
-        Updates = [new Linear([A], A, B), new Linear([A, B], A, B), new Linear([B], A, B, Scale, Limit)];
+        NameNetwork("D", B);
+        Updates = [new Linear([A], A, B), new Linear([A, B], A, B), new Linear([B], A, B)];
     }
 
     public FlatTensors A { get; }
@@ -38,21 +33,11 @@ internal sealed class OverlappingUpdates : GanTask
         Tensor input
     ) => throw new NotSupportedException();
 
-    private sealed class Linear(
-        IReadOnlyList<FlatTensors> trained,
-        FlatTensors a,
-        FlatTensors b,
-        double scale = 1,
-        double? limit = null
-    ) : GanUpdate
+    private sealed class Linear(IReadOnlyList<FlatTensors> trained, FlatTensors a, FlatTensors b) : GanUpdate
     {
         public override string LossName => "loss";
 
         public override IReadOnlyList<FlatTensors> Trained => trained;
-
-        public override double LearningRateScale => scale;
-
-        public override double? ClipNorm => limit;
 
         public override int StatisticsLength => 1;
 

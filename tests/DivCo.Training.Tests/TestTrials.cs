@@ -10,6 +10,28 @@ internal static class TestTrials
 
     public static LabelledImages Modes => Opened.Value;
 
+    /// <summary>Optimizers that differ in all settings, with limits that every gradient exceeds.</summary>
+    public static Dictionary<string, OptimizerConfig> TwoOptimizers =>
+        new()
+        {
+            ["G"] = Config().Optimizer with
+            {
+                DecouplesDecay = true,
+                WeightDecay = 0.1,
+                ClipNorm = 1e-3,
+                Average = 0.9,
+                Schedule = new(DecayCurve.Cosine, DecayFrom: 3, End: 12) { Warmup = 3 },
+            },
+            ["D"] = Config().Optimizer with
+            {
+                LearningRate = 1e-3,
+                Beta1 = 0,
+                Epsilon = 1e-6,
+                ClipNorm = 1e-2,
+                Schedule = new(DecayCurve.Exponential, DecayFrom: 0, End: 12) { FinalFactor = 0.1 },
+            },
+        };
+
     public static TrainingConfig Config(int dataShards = 1, int negativeShards = 1, Norm norm = Norm.Batch) =>
         new()
         {

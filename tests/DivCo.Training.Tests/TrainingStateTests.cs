@@ -88,5 +88,5 @@ public sealed class TrainingStateTests
     }
 
     private static TrainingState New(TrainingConfig config) =>
-        new(TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu), config.Optimizer);
+        new(TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu));
 }

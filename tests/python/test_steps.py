@@ -96,7 +96,8 @@ class Settings(InFolder):
         settings = {"tau": 1, "parameters": {"optimizers.H.lr": [0.1, 0.2]}}
         self.refuse(FourUpdates, settings, "trial.tau", "gamma", "optimizers.H.lr")
         self.refuse(FourUpdates, {"weights": {"style": 1}}, "weights.style", "features")
-        self.refuse(FourUpdates, {"r1": 1, "optimizer": {"schedule": "linear"}}, "r1", "optimizers.NAME")
+        self.refuse(FourUpdates, {"r1": 1}, "r1")
+        self.refuse(Simple(lambda x: x), {"optimizer": {"final_factor": 0.5}}, "final_factor", "optimizer.schedule")
 
     def test_the_rules_of_the_program_name_the_cause(self):
         step = Simple(lambda x: x)

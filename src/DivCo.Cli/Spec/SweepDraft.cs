@@ -159,6 +159,12 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             suggested = suggested.Without(TrialKeys("optimizer")).Without(TrialKeys("evaluation"));
         }
 
+        // The suggested rates of single networks would come before the user's rate for all of them.
+        if (IsGiven(StepFields.Path) || IsGiven("optimizer.lr"))
+        {
+            suggested = suggested.Without(TrialKeys("optimizers"));
+        }
+
         // The suggested networks only work as a pair, and the penalty was tuned for them.
         if (IsGiven("model.generator") || IsGiven("model.discriminator"))
         {

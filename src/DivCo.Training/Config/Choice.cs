@@ -22,7 +22,7 @@ public static class Choice
     /// <exception cref="TrainingConfigException">A choice is unknown.</exception>
     internal static void CheckNames(TrialSpec trial)
     {
-        foreach (var field in TrialFields.All)
+        foreach (var field in ParameterPath.In(trial).Select(TrialFields.Get))
         {
             if (
                 field.Rule is FieldRule.Names known

@@ -1,4 +1,6 @@
 using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Config;
 
@@ -14,8 +16,21 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
 
     public double FinalFactor { get; init; }
 
-    /// <summary>Creates the schedule that pix2pix, BicycleGAN and DRIT publish: 1 - max(0, step - decayFrom) / (steps - decayFrom + 1).</summary>
-    public static LearningRateSchedule Linear(int decayFrom, int steps) => new(DecayCurve.Linear, decayFrom, steps + 1);
+    /// <summary>
+    /// Returns the last step up to which two trials have the same learning rates, including those of the step that follows it. The trials may differ
+    /// in their steps and in <see cref="OptimizerFields.IsOfDecay"/>. <see cref="int.MaxValue"/> if the rates never differ.
+    /// </summary>
+    public static int FindLastSharedStep(TrialSpec one, TrialSpec other, TrainedNetworks networks) =>
+        (
+            from network in networks.Starts
+            let schedules = new[] { Parse(one, networks, network.Key), Parse(other, networks, network.Key) }
+            where schedules[0] != schedules[1]
+            from schedule in schedules
+            where schedule.Curve != DecayCurve.Constant
+            select network.Value + schedule.DecayFrom
+        )
+            .DefaultIfEmpty(int.MaxValue)
+            .Min();
 
     /// <summary>Returns the factor by which the learning rate is multiplied. It has the same bits on all machines.</summary>
     /// <param name="step">Number of completed steps.</param>
@@ -23,6 +38,61 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
     {
         var rise = step < Warmup ? (step + 1.0) / Warmup : 1;
         return step > DecayFrom ? rise * Decay((double)(step - DecayFrom) / Math.Max(1, End - DecayFrom)) : rise;
+    }
+
+    /// <inheritdoc cref="OptimizerConfig.Parse" path="/param"/>
+    [Setting(
+        "optimizer.warmup",
+        "Steps in which the learning rate rises linearly to its full value.",
+        Type = typeof(int),
+        Min = 0,
+        Max = 10_000_000,
+        WhenAbsent = 0,
+        OtherNames = ["warmup_steps", "num_warmup_steps", "lr_warmup_steps"]
+    )]
+    [Setting(
+        "optimizer.schedule",
+        "Curve along which the learning rate falls until the last step.",
+        Type = typeof(DecayCurve),
+        Default = OptimizerFields.Constant,
+        OtherNames = ["lr_schedule", "lr_policy", "lr_scheduler", "scheduler"]
+    )]
+    [Setting(
+        "optimizer.decay_from",
+        "Step from which the learning rate falls.",
+        Type = typeof(int),
+        Min = 0,
+        Max = 10_000_000,
+        DefaultText = "the end of the warm-up",
+        When = nameof(FieldConditions.FallingRate)
+    )]
+    [Setting(
+        "optimizer.final_factor",
+        "Share of the learning rate that is left at the end of its schedule.",
+        Type = typeof(double),
+        Min = 0,
+        Max = 1,
+        DefaultText = "0; exponential: 0.01",
+        When = nameof(FieldConditions.FallingRate)
+    )]
+    internal static LearningRateSchedule Parse(TrialSpec trial, TrainedNetworks networks, string? network)
+    {
+        var curve = Choice.Parse<DecayCurve>(Get("schedule", OptimizerFields.Constant));
+        var warmup = Get("warmup", 0);
+        if (curve == DecayCurve.Constant)
+        {
+            return Constant with { Warmup = warmup };
+        }
+
+        // The schedule counts from the network's first update.
+        var start = network is null ? 0 : networks.Starts[network];
+        return new(curve, Get("decay_from", start + warmup) - start, trial.Steps - start)
+        {
+            Warmup = warmup,
+            FinalFactor = Get("final_factor", curve == DecayCurve.Exponential ? 0.01 : 0),
+        };
+
+        T Get<T>(string field, T otherwise) => networks.Get(trial, network, field, otherwise);
     }
 
     /// <param name="progress">From 0 to 1.</param>

@@ -3,12 +3,12 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Training.Config;
 
-/// <summary>The settings of Adam (Kingma and Ba, 2015).</summary>
+/// <summary>The settings of a network's optimizer, Adam (Kingma and Ba, 2015). They mean the same for built-in tasks and for Python steps.</summary>
 public sealed record OptimizerConfig
 {
     [Setting(
         "optimizer.lr",
-        "Learning rate of Adam.",
+        "Learning rate of all networks.",
         Above = 0,
         Max = 1,
         DefaultFrom = nameof(RateDefault),
@@ -41,7 +41,7 @@ public sealed record OptimizerConfig
 
     [Setting(
         "optimizer.weight_decay",
-        "Share of each weight that is added to its gradient (L2).",
+        "Weight decay, as in PyTorch's Adam or AdamW.",
         Min = 0,
         Max = 1,
         DefaultFrom = nameof(WeightDecayDefault),
@@ -53,17 +53,32 @@ public sealed record OptimizerConfig
     /// <summary>True for AdamW (Loshchilov and Hutter, 2019), whose weight decay shrinks the weights instead of changing the gradient.</summary>
     public bool DecouplesDecay { get; init; }
 
+    [Setting(
+        "optimizer.epsilon",
+        "Number that Adam adds to its denominator.",
+        Min = 1e-20,
+        Max = 1,
+        WhenAbsent = 1e-8,
+        MayChange = true,
+        OtherNames = ["eps", "adam_epsilon"]
+    )]
     public double Epsilon { get; init; } = 1e-8;
 
-    /// <summary>The largest allowed L2 norm of the gradient. Null if there is no limit.</summary>
+    /// <summary>The largest allowed L2 norm of the network's gradient. Null if there is no limit.</summary>
+    [Setting(
+        "optimizer.clip",
+        "Largest L2 norm of each network's gradient over the whole batch; 0: no limit.",
+        Min = 0,
+        Max = 1_000_000,
+        DefaultText = "0; D_content: 5",
+        MayChange = true,
+        OtherNames = ["max_grad_norm", "grad_clip", "gradient_clip_val", "clip_grad_norm"]
+    )]
     public double? ClipNorm { get; init; }
-
-    /// <summary>Learning rate of the discriminators, as a multiple of <see cref="LearningRate"/>.</summary>
-    public double DiscriminatorRate { get; init; } = 1;
 
     [Setting(
         "optimizer.average",
-        "Decay of a running average of the generator's weights, such as 0.999. Images are made with the average; 0: with the current weights.",
+        "Decay of a running average of the weights, such as 0.999. Samples and exports use the average; 0: the current weights.",
         Min = 0,
         Below = 1,
         WhenAbsent = 0.0,
@@ -71,12 +86,18 @@ public sealed record OptimizerConfig
     )]
     public double Average { get; init; }
 
+    /// <summary>The factors of the learning rate. They count from the network's first update.</summary>
     public required LearningRateSchedule Schedule { get; init; }
 
-    /// <summary>Narrow networks learn faster with a higher rate.</summary>
+    /// <summary>Narrow networks learn faster with a higher rate. The networks of task unpaired have rates of their own.</summary>
     internal static FieldDefault RateDefault =>
-        ByNetworks(FieldDefault.ByTask(2e-4, null, 1e-4), "0.032 / model.width, at most 0.002", model =>
-            0.032 / Math.Max(16, model.Width)
+        ByNetworks(
+            new("0.0002; unpaired: 0.0001, and 0.00004 for D_content")
+            {
+                OfTrial = trial => trial.Task == Rules.Tasks.Unpaired ? null : 2e-4,
+            },
+            "0.032 / model.width, at most 0.002",
+            model => 0.032 / Math.Max(16, model.Width)
         );
 
     internal static FieldDefault Beta1Default => ByNetworks(FieldDefault.ByTask(0.5, null, null), "0", _ => 0);
@@ -85,52 +106,39 @@ public sealed record OptimizerConfig
 
     internal static FieldDefault WeightDecayDefault => ByNetworks(FieldDefault.ByTask(1e-4, 0.0, null), "0", _ => 0);
 
-    internal static FieldDefault DecayFromDefault => new("half of steps") { OfTrial = trial => trial.Steps / 2 };
-
+    /// <summary>Returns the settings of one network of a trial.</summary>
+    /// <param name="network">Null for the settings of networks that have none of their own.</param>
     [Setting(
-        "optimizer.lr_discriminator",
-        "Learning rate of the discriminator; 0: the same as the generator's, optimizer.lr.",
-        Type = typeof(double),
-        Min = 0,
-        Max = 1,
-        WhenAbsent = 0.0,
-        When = nameof(FieldConditions.TrainedInTurns),
-        MayChange = true,
-        OtherNames = ["lr_d", "d_lr", "lr_disc", "disc_lr", "learning_rate_d", "discriminator_lr"]
+        "optimizer.type",
+        "Optimizer of all networks. adam adds weight decay to the gradient, and adamw shrinks the weights.",
+        Values = ["adam", "adamw"],
+        WhenAbsent = "adam"
     )]
-    [Setting(
-        "optimizer.schedule",
-        "Keep the learning rate constant, or let it fall linearly to 0 at the last step.",
-        Values = ["constant", "linear"],
-        Default = "constant",
-        OtherNames = ["lr_schedule", "lr_policy", "lr_scheduler", "scheduler"]
-    )]
-    [Setting(
-        "optimizer.decay_from",
-        "Step from which the learning rate falls.",
-        Type = typeof(int),
-        Min = 0,
-        Max = 10_000_000,
-        DefaultFrom = nameof(DecayFromDefault),
-        When = nameof(FieldConditions.LinearSchedule)
-    )]
-    internal static OptimizerConfig Parse(TrialSpec trial)
+    internal static OptimizerConfig Parse(TrialSpec trial, TrainedNetworks networks, string? network)
     {
-        var optimizer = trial.Optimizer ?? new OptimizerSpec();
-        var schedule =
-            optimizer.Schedule == "linear"
-                ? LearningRateSchedule.Linear(optimizer.DecayFrom, trial.Steps)
-                : LearningRateSchedule.Constant;
-        return TrialSettings.Read<OptimizerConfig>(trial) with
+        var clip = Get("clip", 0.0);
+        return new OptimizerConfig
         {
-            DiscriminatorRate = optimizer.LrDiscriminator > 0 ? optimizer.LrDiscriminator / optimizer.Lr : 1,
-            Schedule = schedule,
+            DecouplesDecay = Get("type", "adam") == "adamw",
+            LearningRate = Get("lr", 2e-4),
+            Beta1 = Get("beta1", 0.5),
+            Beta2 = Get("beta2", 0.999),
+            Epsilon = Get("epsilon", 1e-8),
+            WeightDecay = Get("weight_decay", 0.0),
+            ClipNorm = clip > 0 ? clip : null,
+            Average = Get("average", 0.0),
+            Schedule = LearningRateSchedule.Parse(trial, networks, network),
         };
+
+        T Get<T>(string field, T otherwise) => networks.Get(trial, network, field, otherwise);
     }
 
     /// <summary>Returns the share of a running average that is kept after a step. It's smaller at first, so that the initial weights fade quickly.</summary>
     /// <param name="steps">Number of steps that the average has seen, including this one.</param>
     internal static double LimitDecay(double decay, int steps) => Math.Min(decay, (1.0 + steps) / (10.0 + steps));
+
+    /// <summary>Returns the learning rate after a number of steps since the network's first update.</summary>
+    internal double GetRate(int step) => LearningRate * Schedule.Factor(step);
 
     /// <summary>Adds a default for the newer built-in networks to that of the papers.</summary>
     private static FieldDefault ByNetworks(FieldDefault published, string text, Func<ModelSpec, double> newer) =>

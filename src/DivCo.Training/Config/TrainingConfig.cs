@@ -35,7 +35,12 @@ public sealed record TrainingConfig
 
     public required ModelConfig Model { get; init; }
 
+    /// <summary>The optimizer of each built-in network that <see cref="Optimizers"/> doesn't list.</summary>
     public required OptimizerConfig Optimizer { get; init; }
+
+    /// <summary>The optimizers of the built-in networks that have settings of their own, by name.</summary>
+    public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; init; } =
+        new Dictionary<string, OptimizerConfig>();
 
     [Setting(
         "batch_size",
@@ -316,6 +321,8 @@ public sealed record TrainingConfig
     public static TrainingConfig Parse(TrialSpec trial, Func<string, string> networkFile)
     {
         Choice.CheckNames(trial);
+        var networks = TrainedNetworks.Of(trial);
+        var named = trial.Optimizers.Keys.Union(networks.Defaults.Optimizers.Keys);
         return TrialSettings.Read<TrainingConfig>(trial) with
         {
             Spec = trial,
@@ -324,13 +331,19 @@ public sealed record TrainingConfig
             Metrics = MetricFile.ParseAll(trial, networkFile),
             Dataset = DatasetConfig.Parse(trial),
             Model = ModelConfig.Parse(trial, networkFile),
-            Optimizer = OptimizerConfig.Parse(trial),
+            Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
+            Optimizers = named
+                .Where(name => !trial.HasStep && networks.Starts.ContainsKey(name))
+                .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
             Paired = trial is { Task: TaskNames.Paired, HasStep: false }
                 ? TrialSettings.Read<PairedConfig>(trial)
                 : null,
             Unpaired = trial is { Task: TaskNames.Unpaired, HasStep: false } ? UnpairedConfig.Parse(trial) : null,
         };
     }
+
+    /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>
+    internal OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
 
     /// <summary>Returns the config for networks that only generate. They need no files of losses, and fewer images than a batch.</summary>
     internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };

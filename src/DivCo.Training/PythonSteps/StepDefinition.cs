@@ -26,9 +26,6 @@ internal sealed record StepDefinition(
     /// <summary>The longest sum that workers can exchange.</summary>
     private const long MaxLength = int.MaxValue - (1 << 20);
 
-    /// <summary>The settings of a network that also apply to the user's own optimizer.</summary>
-    private static readonly string[] _sharedSettings = ["clip", "average"];
-
     /// <summary>Names of the networks that are trained.</summary>
     public IEnumerable<string> ListNetworks() => Updates.SelectMany(update => update.Networks).Distinct();
 
@@ -36,26 +33,31 @@ internal sealed record StepDefinition(
     public int FindStart(string network) =>
         Updates.Where(update => update.Networks.Contains(network)).Min(update => update.Start);
 
+    /// <summary>Returns the step of each network's first update.</summary>
+    public Dictionary<string, int> ListStarts() => ListNetworks().ToDictionary(network => network, FindStart);
+
     /// <summary>Checks the step, its defaults and the trial's settings for it, except for the names of terms. Returns the settings.</summary>
     /// <exception cref="TrainingConfigException">Something doesn't fit. The message has a line for each error.</exception>
     public StepSettings ReadSettings(TrainingConfig config)
     {
         var values = Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
+        var networks = new TrainedNetworks(ListStarts(), new TrialSpec()) { OwnOptimizers = OwnOptimizers };
         var defaultErrors =
             from setting in values
-            let error = FindDefaultError(setting.Key, setting.Value)
+            let error = FindDefaultError(setting.Key, setting.Value, networks)
             where error is not null
             select $"its default for {Violation.Shorten(setting.Key)} can't be used: {error}";
         ThrowIfAny(FindErrors().Concat(defaultErrors).Select(error => $"trial.{StepFields.Path}: {error}."));
 
-        var settings = new StepSettings(config.Spec, ParameterPath.With(new TrialSpec(), values));
-        var givenErrors =
+        networks = networks with { Defaults = ParameterPath.With(new TrialSpec(), values) };
+        var numberErrors =
             from given in ListGiven(config.Spec)
-            let error = FindUnusable(given.Path) ?? FindIgnored(given.Path, settings)
+            let error = FindUnknownNumber(given.Path)
             where error is not null
             select $"trial.{given.Field}: {error}.";
-        ThrowIfAny(givenErrors);
-        return settings;
+        var optimizerErrors = networks.Check(config.Spec).Select(found => $"trial.{found.Path}: {found.Error}.");
+        ThrowIfAny(numberErrors.Concat(optimizerErrors));
+        return new StepSettings(config.Spec, networks);
     }
 
     /// <summary>Checks that each weight that the trial sets belongs to a term.</summary>
@@ -139,49 +141,29 @@ internal sealed record StepDefinition(
         }
     }
 
-    private string? FindDefaultError(string path, Value value)
+    private string? FindDefaultError(string path, Value value, TrainedNetworks networks)
     {
         if (!IsSetting(path) || ParameterPath.Find(path) is null)
         {
             return $"there is no such field; use {string.Join(", ", ParameterPath.All.Where(IsSetting))}";
         }
 
-        return FindUnusable(path) ?? TrialRules.FindError(path, value);
+        var unusable = OptimizerFields.Contains(path) ? networks.FindUnusable(path) : null;
+        return unusable ?? TrialRules.FindError(path, value);
     }
 
-    /// <summary>Returns the reason why a field means nothing to the step. Null if it does, or if it's a weight.</summary>
-    private string? FindUnusable(string path)
+    /// <summary>Returns an error if a field sets a number that the step doesn't have. Otherwise null.</summary>
+    private string? FindUnknownNumber(string path)
     {
-        var name = ParameterPath.NameIn(path)!;
-        var networks = name == ParameterPath.AnyName ? ListNetworks().ToList() : [name];
-        return path.Split('.') switch
+        const string Group = "numbers.";
+        var names = ListDefaults(Group).ToList();
+        if (!path.StartsWith(Group, StringComparison.Ordinal) || names.Contains(path[Group.Length..]))
         {
-            ["numbers", ..] => FindUnknown("number that the step creates with divco.number", ListDefaults("numbers.")),
-            ["optimizers", ..] when networks.Except(ListNetworks()).Any() => FindUnknown(
-                "network that the step trains",
-                ListNetworks()
-            ),
-            ["optimizers", .., var field]
-                when !_sharedSettings.Contains(field) && networks.Intersect(OwnOptimizers).Any() =>
-                $"{string.Join(" and ", networks.Intersect(OwnOptimizers))} gets its optimizer from create_optimizers; "
-                    + "remove the setting, and give the step an argument for it",
-            _ => null,
-        };
-
-        string? FindUnknown(string what, IEnumerable<string> names)
-        {
-            var advice = names.Any() ? $"use one of {string.Join(", ", names)}" : "remove it";
-            return names.Contains(name) ? null : $"'{Violation.Shorten(name)}' is no {what}; {advice}";
+            return null;
         }
-    }
 
-    private static string? FindIgnored(string path, StepSettings settings)
-    {
-        var network = ParameterPath.NameIn(path)!;
-        var needsSchedule = path.Split('.') is ["optimizers", .., "decay_from" or "final_factor"];
-        return needsSchedule && settings.GetOptimizer(network, start: 0).Schedule.Curve == DecayCurve.Constant
-            ? $"isn't used with a constant learning rate; remove it, or set optimizers.{network}.schedule"
-            : null;
+        var advice = names.Count > 0 ? $"use one of {string.Join(", ", names)}" : "remove it";
+        return $"'{Violation.Shorten(path[Group.Length..])}' is no number that the step creates with divco.number; {advice}";
     }
 }
 

@@ -10,7 +10,7 @@ internal sealed class StepSchedule(StepDefinition definition, StepSettings setti
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; } =
         definition
             .ListNetworks()
-            .ToDictionary(network => network, network => settings.GetOptimizer(network, definition.FindStart(network)));
+            .ToDictionary(network => network, settings.GetOptimizer);
 
     /// <summary>Returns the positions of the updates that run in a step.</summary>
     public IEnumerable<int> ListDue(int step) =>
@@ -20,7 +20,7 @@ internal sealed class StepSchedule(StepDefinition definition, StepSettings setti
     public Dictionary<string, double> ListRates(UpdateDefinition update, int step) =>
         update.Networks.ToDictionary(
             network => network,
-            network => Optimizers[network].LearningRate * Optimizers[network].Schedule.Factor(CountSteps(network, step))
+            network => Optimizers[network].GetRate(CountSteps(network, step))
         );
 
     /// <summary>Returns the share of its average that each network keeps at the end of a step.</summary>

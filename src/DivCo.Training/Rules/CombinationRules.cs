@@ -17,11 +17,11 @@ internal static class CombinationRules
             CheckContrastEvery(space),
             CheckShardSize(space),
             CheckWorkers(spec, space),
-            CheckDecayFrom(space),
             CheckGrid(spec),
             CheckKeptCheckpoints(spec, space),
         }
             .OfType<Violation>()
+            .Concat(OptimizerFields.Check(space))
             .Concat(DatasetRules.Check(space))
             .Concat(TaskRules.Check(space))
             .Concat(EvaluationRules.Check(spec, space));
@@ -165,17 +165,6 @@ internal static class CombinationRules
                     + $"use at most {CountText.Format(shards, "worker")}, or more shards.data"
             );
     }
-
-    private static Violation? CheckDecayFrom(FieldValues space) =>
-        (
-            from trial in space.Corners
-            where trial.Optimizer is { HasDecayFrom: true } && trial.Optimizer.DecayFrom >= trial.Steps
-            select new Violation(
-                space.FieldOf("optimizer.decay_from"),
-                $"{trial.Optimizer.DecayFrom} is not below steps {trial.Steps}, so the learning rate would stay constant; "
-                    + "lower it, or use optimizer.schedule: constant"
-            )
-        ).FirstOrDefault();
 
     /// <summary>
     /// Checks that the sweep doesn't keep too many checkpoints. The sweep's stored record lists all of them. With too many, it would become too large

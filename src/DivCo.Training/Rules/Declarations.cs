@@ -33,7 +33,8 @@ public static class Declarations
             from type in _types
             from member in (MemberInfo[])[type, .. type.GetProperties(Members), .. type.GetMethods(Members)]
             from setting in member.GetCustomAttributes<SettingAttribute>(inherit: false)
-            select setting.ToField(member);
+            from field in OptimizerFields.Expand(setting.ToField(member))
+            select field;
         return
         [
             .. settings

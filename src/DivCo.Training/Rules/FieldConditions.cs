@@ -29,10 +29,10 @@ internal static class FieldConditions
         "isn't used with model.latent_dim: 0, because a condition then has only one image; remove it"
     );
 
-    public static readonly FieldCondition LinearSchedule = new(
-        "with optimizer.schedule: linear",
-        trial => trial.Optimizer?.Schedule == "linear",
-        "isn't used with a constant learning rate; remove it, or use optimizer.schedule: linear"
+    public static readonly FieldCondition FallingRate = new(
+        "with a schedule other than constant",
+        OptimizerFields.MayDecay,
+        "isn't used with a constant learning rate; remove it, or use optimizer.schedule: linear, cosine or exponential"
     );
 
     public static readonly FieldCondition Images = new(
@@ -178,7 +178,7 @@ internal static class FieldConditions
     public static bool IsBicycleGan(TrialSpec trial) =>
         trial.Task == Tasks.Paired && !IsTrainedInTurns(trial) && !IsPix2Pix(trial);
 
-    private static bool IsCrossCycle(TrialSpec trial) =>
+    public static bool IsCrossCycle(TrialSpec trial) =>
         trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>

@@ -23,11 +23,6 @@ public static class StepFields
         ["lambda_contra"] = "weights.contra",
         ["tau"] = "numbers.tau",
         ["radius"] = "numbers.radius",
-        ["optimizer.lr"] = "optimizers.NAME.lr",
-        ["optimizer.beta1"] = "optimizers.NAME.beta1",
-        ["optimizer.beta2"] = "optimizers.NAME.beta2",
-        ["optimizer.weight_decay"] = "optimizers.NAME.weight_decay",
-        ["optimizer.average"] = "optimizers.NAME.average",
     };
 
     private static readonly string[] _groups = ["dataset", "checkpoint", .. NamedGroups];
@@ -100,8 +95,6 @@ public static class StepFields
 
         var advice = path.Split('.') switch
         {
-            ["optimizer", "lr_discriminator"] => "use optimizers.NAME.lr, with the name of the network",
-            ["optimizer", var field] => $"use optimizers.NAME.{field}, with the name of the network",
             ["evaluation" or "metrics", ..] => "remove it, and compute metrics in the step's method measure",
             _ => "remove it. A step's own settings are below arguments, weights, numbers and optimizers",
         };

@@ -317,7 +317,7 @@ public static class SweepFields
     {
         var plain = name.Trim('-').Replace('-', '_').ToLowerInvariant();
 
-        // The optimizers of an own step repeat names such as lr.
+        // The optimizers of single networks repeat names such as lr.
         var candidates = All.Where(field => !field.Path.StartsWith("trial.optimizers.", StringComparison.Ordinal));
         return All.FirstOrDefault(field => field.OtherNames.Contains(plain))
             ?? (
@@ -328,8 +328,14 @@ public static class SweepFields
             );
     }
 
-    /// <summary>Returns advice for an unknown name that asks for something that only a user's own step can do. Null for other names.</summary>
+    /// <summary>Returns advice for an unknown name that no single field stands for. Null for other names.</summary>
     public static string? FindAdvice(string name) =>
+        name.Split('.')[^1] is "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"
+            ? "the learning rate of the discriminator is optimizers.D.lr"
+            : AdviseStep(name);
+
+    /// <summary>Returns advice for a name that asks for something that only a user's own step can do. Null for other names.</summary>
+    private static string? AdviseStep(string name) =>
         name.Split('.')
             .Any(part =>
                 part

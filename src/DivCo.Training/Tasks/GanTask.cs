@@ -2,6 +2,7 @@ using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks.Exported;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -20,6 +21,7 @@ internal abstract class GanTask : IDisposable
     private static readonly Scalar _darkest = (-1).ToScalar();
 
     private readonly List<FlatTensors> _state = [];
+    private readonly Dictionary<FlatTensors, string> _networks = [];
     private readonly List<IDisposable> _owned = [];
     private readonly Dictionary<(int? Shard, object Name), IDisposable> _cached = [];
 
@@ -103,6 +105,9 @@ internal abstract class GanTask : IDisposable
     /// <inheritdoc cref="Allocate"/>
     /// <returns>Null if there is no layout, or if it's empty.</returns>
     public FlatTensors? AllocateIfAny(TensorLayout? layout) => layout is { Length: > 0 } ? Allocate(layout) : null;
+
+    /// <summary>Returns the network that trained tensors belong to, by its name below <c>optimizers</c>.</summary>
+    public string GetNetwork(FlatTensors tensors) => _networks.GetValueOrDefault(tensors, TrainedNetworks.Generator);
 
     /// <summary>Returns an object, and disposes it with the task.</summary>
     public T Own<T>(T owned)
@@ -286,6 +291,15 @@ internal abstract class GanTask : IDisposable
     /// <param name="image">[1, C, H, W], in the size of the training.</param>
     /// <returns>[1, latent dim].</returns>
     public virtual Tensor? EncodeStyle(int condition, Tensor image) => null;
+
+    /// <summary>Names the network of trained tensors, and skips null. Tensors without a name belong to the generator.</summary>
+    protected void NameNetwork(string name, params FlatTensors?[] parts)
+    {
+        foreach (var tensors in parts.OfType<FlatTensors>())
+        {
+            _networks.Add(tensors, name);
+        }
+    }
 
     /// <summary>Calls the generator once, in evaluation mode. The input has one row, or one for each latent.</summary>
     /// <inheritdoc cref="Generate" path="/param"/>

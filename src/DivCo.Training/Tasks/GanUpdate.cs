@@ -25,12 +25,6 @@ internal abstract class GanUpdate
     /// <summary>The running statistics of the batch norm layers in the trained networks.</summary>
     public virtual IReadOnlyList<RunningStatistics> RunningStatistics => [];
 
-    /// <summary>Factor by which the trial's learning rate is multiplied.</summary>
-    public virtual double LearningRateScale => 1;
-
-    /// <summary>The largest allowed L2 norm of the whole gradient. A longer gradient is scaled down to it. Null if there is no limit.</summary>
-    public virtual double? ClipNorm => null;
-
     /// <summary>Number of elements in <see cref="ShardOutput.Statistics"/>.</summary>
     public abstract int StatisticsLength { get; }
 

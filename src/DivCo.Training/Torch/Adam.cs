@@ -6,7 +6,7 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Torch;
 
 /// <summary>
-/// Adam (Kingma and Ba, 2015, algorithm 1) for the parameters in one flat buffer. It calls libtorch's fused
+/// Adam (Kingma and Ba, 2015, algorithm 1) or AdamW for the parameters in one flat buffer. It calls libtorch's fused
 /// kernel, which TorchSharp doesn't offer.
 /// </summary>
 internal sealed class Adam : IDisposable
@@ -38,13 +38,13 @@ internal sealed class Adam : IDisposable
     }
 
     /// <summary>Updates the parameters of several optimizers with the same settings, with one kernel on a GPU.</summary>
-    /// <param name="gradient">A value for each element of the parameters' buffers, one buffer after the other. The method doesn't change it.</param>
+    /// <param name="gradients">For each optimizer, a value for each element of its parameters. The method doesn't change them.</param>
     /// <param name="numbers">
     /// The learning rate and then, for each optimizer, the number of this update, counted from 1. The numbers are on the device, so that every step
     /// runs the same kernels.
     /// </param>
     /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
-    public static void Step(IReadOnlyList<Adam> optimizers, Tensor gradient, Tensor numbers)
+    public static void Step(IReadOnlyList<Adam> optimizers, Tensor[] gradients, Tensor numbers)
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
@@ -53,10 +53,10 @@ internal sealed class Adam : IDisposable
         try
         {
             LibTorch.Call(
-                "aten::_fused_adam_\0"u8,
+                config.DecouplesDecay ? "aten::_fused_adamw_\0"u8 : "aten::_fused_adam_\0"u8,
                 "tensor_lr\0"u8,
                 LibTorch.List([.. optimizers.Select(adam => adam._parameters.Buffer)]),
-                LibTorch.List(gradient.split([.. optimizers.Select(adam => (long)adam._parameters.Layout.Length)])),
+                LibTorch.List(gradients),
                 LibTorch.List([.. optimizers.Select(adam => adam._first.Buffer)]),
                 LibTorch.List([.. optimizers.Select(adam => adam._second.Buffer)]),
                 LibTorch.List(), // maximum second moments, used only by AMSGrad

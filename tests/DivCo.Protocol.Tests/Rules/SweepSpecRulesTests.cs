@@ -88,7 +88,14 @@ public sealed class SweepSpecRulesTests
         "at most 2 workers"
     )]
     [InlineData("""{"trial": {"lambdaMs": -1}}""", "trial.lambda_ms", "at least 0")]
-    [InlineData("""{"trial": {"optimizer": {"schedule": "cosine"}}}""", "trial.optimizer.schedule", "constant, linear")]
+    [InlineData("""{"trial": {"optimizer": {"schedule": "step"}}}""", "trial.optimizer.schedule", "constant, linear")]
+    [InlineData("""{"trial": {"optimizers": {"E": {"lr": 0.1}}}}""", "trial.optimizers.E.lr", "G, D")]
+    [InlineData("""{"trial": {"optimizers": {"D": {"average": 0.9}}}}""", "trial.optimizers.D.average", "no samples")]
+    [InlineData(
+        """{"trial": {"optimizers": {"G": {"schedule": "cosine"}, "D": {"finalFactor": 0.1}}}}""",
+        "trial.optimizers.D.final_factor",
+        "optimizers.D.schedule"
+    )]
     [InlineData(
         """{"trial": {"optimizer": {"decayFrom": 100}}}""",
         "trial.optimizer.decay_from",

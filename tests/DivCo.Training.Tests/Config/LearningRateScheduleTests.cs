@@ -1,10 +1,15 @@
+using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.Rules;
 
 namespace DivCo.Training.Tests.Config;
 
 public sealed class LearningRateScheduleTests
 {
-    /// <summary>The expected rates come from the published training loops. The first two loops count epochs from 1, and DRIT's counts from 0.</summary>
+    /// <summary>
+    /// The expected rates come from the published training loops, whose lines reach 0 one epoch after the last. The first two loops count epochs
+    /// from 1, and DRIT's counts from 0.
+    /// </summary>
     [Theory]
     [InlineData("BicycleGAN", 100, 100, 100, 1)]
     [InlineData("BicycleGAN", 101, 100, 100, 0.990099)]
@@ -25,17 +30,44 @@ public sealed class LearningRateScheduleTests
     public void The_published_factors(string code, int epoch, int from, int length, double factor) =>
         Assert.Equal(
             factor,
-            LearningRateSchedule.Linear(from, from + length).Factor(code == "MSGAN" ? epoch - 1 : epoch),
+            new LearningRateSchedule(DecayCurve.Linear, from, from + length + 1).Factor(code == "MSGAN" ? epoch - 1 : epoch),
             6
         );
 
-    [Fact]
-    public void In_steps_the_rate_is_full_then_falls_and_never_is_0()
+    /// <summary>The factors are those of PyTorch's LinearLR, CosineAnnealingLR and ExponentialLR.</summary>
+    [Theory]
+    [InlineData("""{"schedule": "constant", "warmup": 4}""", 0.25, 0.5, 0.75, 1.0, 1.0)]
+    [InlineData("""{"schedule": "linear"}""", 1.0, 0.8, 0.6, 0.4, 0.2)]
+    [InlineData("""{"schedule": "linear", "decay_from": 3, "final_factor": 0.5}""", 1.0, 1.0, 1.0, 1.0, 0.75)]
+    [InlineData("""{"schedule": "cosine", "warmup": 2}""", 0.5, 1.0, 1.0, 0.75, 0.25)]
+    [InlineData("""{"schedule": "exponential", "final_factor": 0.03125}""", 1.0, 0.5, 0.25, 0.125, 0.0625)]
+    public void A_schedule_is_the_same_for_all_networks_and_for_one(string fields, params double[] factors)
     {
-        var schedule = LearningRateSchedule.Linear(decayFrom: 3, steps: 7);
-        Assert.Equal([1, 1, 1, 1, 0.8, 0.6, 0.4], Enumerable.Range(0, 7).Select(schedule.Factor), (x, y) =>
+        var common = Parse($$"""{"steps": 5, "optimizer": {{fields}} }""");
+        var named = Parse($$"""{"steps": 5, "optimizers": {"D": {{fields}} } }""");
+        Assert.Equal(factors, Enumerable.Range(0, 5).Select(common.GetOptimizer("G").Schedule.Factor), (x, y) =>
             Math.Abs(x - y) < 1e-12
         );
-        Assert.All(Enumerable.Range(0, 7), step => Assert.Equal(1, LearningRateSchedule.Constant.Factor(step)));
+        Assert.Equal(common.GetOptimizer("G"), common.GetOptimizer("D"));
+        Assert.Equal(common.GetOptimizer("D"), named.GetOptimizer("D"));
+        Assert.Equal(LearningRateSchedule.Constant, named.GetOptimizer("G").Schedule);
+    }
+
+    [Theory]
+    [InlineData("", 1e-4, 4e-5, 5.0)]
+    [InlineData(""", "optimizer": {"lr": 0.5, "clip": 0}""", 0.5, 0.5, null)]
+    [InlineData(""", "optimizer": {"lr": 0.5}, "optimizers": {"D_content": {"lr": 0.1}}""", 0.5, 0.1, 5.0)]
+    public void The_trial_comes_before_the_defaults_of_a_network(string fields, double rate, double own, double? clip)
+    {
+        var config = Parse($$"""{"task": "unpaired" {{fields}} }""");
+        var content = config.GetOptimizer("D_content");
+        Assert.Equal((rate, own, clip), (config.GetOptimizer("E").LearningRate, content.LearningRate, content.ClipNorm));
+    }
+
+    private static TrainingConfig Parse(string trial)
+    {
+        var spec = SweepDefaults.Apply(new SweepSpec { Name = "rates", Trial = TrialSpec.Parser.ParseJson(trial) });
+        Assert.Empty(SweepSpecRules.Check(spec));
+        return TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
     }
 }

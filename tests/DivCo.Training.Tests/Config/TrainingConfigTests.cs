@@ -66,7 +66,7 @@ public sealed class TrainingConfigTests
             (Reduction.Sum, AdversarialForm.Hinge, Norm.None),
             (config.ContrastiveReduction, config.Adversarial, config.Model.Norm)
         );
-        Assert.Equal(LearningRateSchedule.Linear(5, 10), config.Optimizer.Schedule);
+        Assert.Equal(new LearningRateSchedule(DecayCurve.Linear, 5, 10), config.Optimizer.Schedule);
         Assert.Null(config.Unpaired);
     }
 

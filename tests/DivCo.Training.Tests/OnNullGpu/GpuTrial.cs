@@ -49,6 +49,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
                 TestTrials.Modes
             ),
             "penalty" => (classes with { R1 = 10, Metrics = [OwnMetricTests.File("psnr")] }, TestTrials.Modes),
+            "two optimizers" => (classes with { Optimizers = TestTrials.TwoOptimizers }, TestTrials.Modes),
             "paired" => (PairedTrials.Config(dataShards, negativeShards), PairedTrials.Waves),
             "unpaired" => (UnpairedTrials.Config(dataShards, negativeShards), UnpairedTrials.Waves),
             _ => throw new ArgumentOutOfRangeException(nameof(name)),
@@ -65,7 +66,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
                 ContrastEvery = every,
                 Steps = 6,
                 CheckpointEvery = 5,
-                Optimizer = config.Optimizer with { Average = 0.9, Schedule = LearningRateSchedule.Linear(3, 6) },
+                Optimizer = config.Optimizer with { Average = 0.9, Schedule = new(DecayCurve.Linear, 3, 7) },
             },
             data
         );

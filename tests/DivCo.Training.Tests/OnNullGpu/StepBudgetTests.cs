@@ -16,6 +16,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     /// <summary>Each launch but one uploads an input, or changes the running average. The limits for kernels are a tenth above today's numbers.</summary>
     [Theory]
     [InlineData("classes", 7, 300)]
+    [InlineData("two optimizers", 7, 325)]
     [InlineData("paired", 10, 760)]
     public async Task One_GPU_needs_few_launches_and_hardly_waits(string name, int launches, int kernels)
     {

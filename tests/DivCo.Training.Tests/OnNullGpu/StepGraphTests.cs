@@ -14,6 +14,7 @@ public sealed class StepGraphTests : NullGpuTest
 {
     [Theory]
     [InlineData("every option")]
+    [InlineData("two optimizers")]
     public async Task Graphs_give_the_same_checkpoints_and_losses(string name)
     {
         var trial = GpuTrial.Create(name);
@@ -202,7 +203,7 @@ public sealed class StepGraphTests : NullGpuTest
         (float Weight, string? Failure) Train(bool usesGraphs, bool isFrozen) => Ranks.Run(workers, communicator =>
             {
                 var task = new LateSlope(Gpu(communicator.Rank), isFrozen);
-                using var state = new TrainingState(task, TestTrials.Config().Optimizer);
+                using var state = new TrainingState(task);
                 using var steps = new StepRunner(state, communicator, ActivationMemory.AllShards);
                 List<string?> tested = [];
                 if (usesGraphs)

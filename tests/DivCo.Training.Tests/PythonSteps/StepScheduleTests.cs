@@ -74,6 +74,6 @@ public sealed class StepScheduleTests
     private static StepSchedule Create(OptimizersSpec late)
     {
         var trial = new TrialSpec { Steps = Steps, Optimizers = { ["D"] = late } };
-        return new(_step, new StepSettings(trial, new TrialSpec()), Steps);
+        return new(_step, new StepSettings(trial, new(_step.ListStarts(), new TrialSpec())), Steps);
     }
 }

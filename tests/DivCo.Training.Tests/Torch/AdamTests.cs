@@ -7,9 +7,10 @@ namespace DivCo.Training.Tests.Torch;
 public sealed class AdamTests
 {
     [Theory]
-    [InlineData(0)]
-    [InlineData(1e-2)]
-    public void Moves_parameters_as_the_algorithm_says(double decay)
+    [InlineData(0, false)]
+    [InlineData(1e-2, false)]
+    [InlineData(0.3, true)]
+    public void Moves_parameters_as_the_algorithm_says(double decay, bool isDecoupled)
     {
         var config = new OptimizerConfig
         {
@@ -17,6 +18,7 @@ public sealed class AdamTests
             Beta1 = 0.5,
             Beta2 = 0.999,
             WeightDecay = decay,
+            DecouplesDecay = isDecoupled,
             Schedule = LearningRateSchedule.Constant,
         };
         using var parameters = new FlatTensors(
@@ -40,7 +42,8 @@ public sealed class AdamTests
             {
                 var g = (float)(Math.Cos(i + update) * (i % 5 == 0 ? 1e-6 : 1));
                 TensorMemory.Floats(gradient)[i] = g;
-                var decayed = g + (decay * p[i]);
+                var decayed = isDecoupled ? g : g + (decay * p[i]);
+                p[i] *= isDecoupled ? 1 - (1e-2 * decay) : 1;
                 m[i] = (0.5 * m[i]) + (0.5 * decayed);
                 v[i] = (0.999 * v[i]) + (0.001 * decayed * decayed);
                 p[i] -=
@@ -49,7 +52,7 @@ public sealed class AdamTests
                     / (Math.Sqrt(v[i] / (1 - Math.Pow(0.999, update))) + 1e-8);
             }
 
-            Adam.Step([adam], gradient, Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, update]));
+            Adam.Step([adam], [gradient], Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, update]));
         }
 
         for (var i = 0; i < p.Length; i++)
@@ -76,7 +79,7 @@ public sealed class AdamTests
         using var adam = new Adam(config, parameters);
         using var gradient = zeros(parameters.Layout.Length, float32);
         TensorMemory.Floats(gradient)[..3].Fill(1);
-        Adam.Step([adam], gradient, Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, 1]));
+        Adam.Step([adam], [gradient], Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, 1]));
         Assert.All(parameters.Values[3..].ToArray(), value => Assert.Equal(0, value));
         Assert.Equal(-1e-2f, parameters.Values[0], 1e-6f);
     }

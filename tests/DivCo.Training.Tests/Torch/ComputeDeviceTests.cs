@@ -39,8 +39,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         {
             using var scope = NewDisposeScope();
             using var state = new TrainingState(
-                TaskCatalog.Create(config with { DataShards = shards }, dataset, ComputeDevice.Cpu),
-                config.Optimizer
+                TaskCatalog.Create(config with { DataShards = shards }, dataset, ComputeDevice.Cpu)
             );
             using var runner = new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards);
             state.Task.Begin(0);

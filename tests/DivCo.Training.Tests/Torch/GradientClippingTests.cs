@@ -11,8 +11,9 @@ public sealed class GradientClippingTests
     public void A_gradient_longer_than_the_limit_is_scaled_down_to_it(double? limit, double factor)
     {
         float[] gradient = [3, 0, -4];
+        var parts = GradientClipping.Apply([TensorMemory.Float32([3, 0], 2), TensorMemory.Float32([-4], 1)], limit);
         Assert.All(
-            gradient.Zip(ComputeDevice.Read<float>(GradientClipping.Apply(TensorMemory.Float32(gradient, 3), limit))),
+            gradient.Zip(parts.SelectMany(part => ComputeDevice.Read<float>(part))),
             pair => Assert.Equal(pair.First * factor, pair.Second, 1e-6)
         );
     }

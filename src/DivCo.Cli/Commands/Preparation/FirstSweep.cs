@@ -31,6 +31,7 @@ internal static class FirstSweep
         var search = string.Concat(from line in recipe.Search select $"\n  #   {line}");
         var architecture = recipe.Architecture is null ? "" : $"architecture: {recipe.Architecture}, ";
         var model = architecture + string.Join(", ", [.. proposal.Choices.Model, $"width: {size.Width}"]);
+        var optimizers = recipe.Optimizers is null ? "" : $"\n    optimizers: {{{recipe.Optimizers}}}";
         var evaluation = guess.HeldBack > 0 ? DescribeEvaluation(size, guess.HeldBack) : "";
         return $$"""
             # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
@@ -46,7 +47,7 @@ internal static class FirstSweep
                   name: image-folder
                   path: {{Quote(path)}}{{(guess.Subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
                 model: {{{model}}}
-                optimizer: {{{recipe.Optimizer}}}
+                optimizer: {{{recipe.Optimizer}}}{{optimizers}}
                 batch_size: {{size.Batch}}
                 shards: {data: {{shards}}}               # one trial can use up to this many devices{{losses}}
                 steps: {{size.Steps, -25}} # more steps give better images

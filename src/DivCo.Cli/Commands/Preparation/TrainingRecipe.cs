@@ -20,6 +20,9 @@ internal sealed record TrainingRecipe(
     private const int LeastHeldOut = 10;
     private const int MostHeldOut = 1000;
 
+    /// <summary>The entries of <c>optimizers</c>. Null if all networks have the same settings.</summary>
+    public string? Optimizers { get; init; }
+
     /// <summary>Returns true if a training is long enough for its images to need augmentation.</summary>
     public static bool HasFewImages(TrainingSize size, int images) =>
         (long)size.Steps * size.Batch >= (long)ManyEpochs * images;
@@ -62,6 +65,8 @@ internal sealed record TrainingRecipe(
             oneImage,
             augment,
         ];
+        var generatorRates = Vary("optimizers.G.lr", 0.0002, 0.004);
+        var domainRate = Math.Max(2e-4, 0.008 / size.Width);
         var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
@@ -73,17 +78,20 @@ internal sealed record TrainingRecipe(
             ),
             Tasks.Unpaired => new(
                 Architecture: null,
-                $"lr: {Math.Max(2e-4, 0.008 / size.Width)}, {Average}",
+                $"lr: {domainRate}, {Average}",
                 [.. contrast, augment],
                 [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
-            ),
+            )
+            {
+                Optimizers = $"D_content: {{lr: {domainRate / 2.5:0.########}}}",
+            },
             _ when hasFewImages => new(
                 "projection",
                 Average,
                 plain,
-                [rates, Vary("optimizer.lr_discriminator", 0.0002, 0.004)]
+                [generatorRates, Vary("optimizers.D.lr", 0.0002, 0.004)]
             ),
-            _ => new("projection", $"lr_discriminator: 0.001, {Average}", [.. plain, penalty], [rates]),
+            _ => new("projection", Average, [.. plain, penalty], [generatorRates]) { Optimizers = "D: {lr: 0.001}" },
         };
     }
 

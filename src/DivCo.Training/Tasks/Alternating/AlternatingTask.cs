@@ -1,5 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -32,6 +33,7 @@ internal sealed class AlternatingTask : GanTask
         };
         _networks = new AlternatingNetworks(this);
         _augmentations = new AugmentationStream(config.Seed);
+        NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
         Generating = [_networks.GeneratorParameters];
         Updates =
         [

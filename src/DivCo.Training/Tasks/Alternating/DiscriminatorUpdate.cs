@@ -28,8 +28,6 @@ internal sealed class DiscriminatorUpdate(
     public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
         Torch.RunningStatistics.CreateList(networks.DiscriminatorStatistics, calls: 2);
 
-    public override double LearningRateScale => config.Optimizer.DiscriminatorRate;
-
     public override int StatisticsLength => config.R1 > 0 ? Slopes + 1 : Slopes;
 
     public override ShardOutput Forward(int shard)

@@ -1,5 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -19,6 +20,8 @@ internal sealed class PairedTask : GanTask
         : base(config, pairs, device)
     {
         _networks = new PairedNetworks(this);
+        NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters, _networks.RandomDiscriminatorParameters);
+        NameNetwork(TrainedNetworks.Encoder, _networks.EncoderParameters);
         Generating = [_networks.GeneratorParameters];
         Updates = [new PairedUpdate(this, _networks, new ShardBatch(this, _networks, pairs))];
     }

@@ -23,10 +23,6 @@ internal sealed class ContentDiscriminatorUpdate(
 
     public override IReadOnlyList<FlatTensors> Trained { get; } = [networks.ContentDiscriminatorParameters!];
 
-    public override double LearningRateScale => 1 / 2.5;
-
-    public override double? ClipNorm => 5;
-
     public override int StatisticsLength => 2;
 
     public override ShardOutput Forward(int shard)

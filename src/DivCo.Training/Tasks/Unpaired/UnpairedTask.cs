@@ -1,5 +1,6 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -36,6 +37,9 @@ internal sealed class UnpairedTask : GanTask
         _domains = dataset;
         _networks = new UnpairedNetworks(this);
         _inputs = new StepInputs(this, dataset, _networks.ContentEncoder);
+        NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
+        NameNetwork(TrainedNetworks.Encoder, _networks.AttributeEncoderParameters);
+        NameNetwork(TrainedNetworks.ContentDiscriminator, _networks.ContentDiscriminatorParameters);
         Generating = [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
         DiscriminatorLoss[] random = [RandomLoss(Domain.A, "loss_d_a2"), RandomLoss(Domain.B, "loss_d_b2")];
         var diversity = new DiversityUpdate(this, _networks, _inputs);

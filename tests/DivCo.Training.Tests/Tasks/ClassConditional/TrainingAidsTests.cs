@@ -16,7 +16,7 @@ public sealed class TrainingAidsTests
 
     private static readonly Dictionary<string, TrainingConfig> _aids = new()
     {
-        ["rates apart"] = _plain with { Optimizer = _plain.Optimizer with { DiscriminatorRate = 2 } },
+        ["two optimizers"] = _plain with { Optimizers = TestTrials.TwoOptimizers },
         ["hinge"] = _plain with { Adversarial = AdversarialForm.Hinge },
         ["r1"] = _plain with { R1 = 10 },
         ["spectral norm"] = _plain with { Model = _plain.Model with { SpectralNorm = true } },
@@ -25,6 +25,7 @@ public sealed class TrainingAidsTests
         ["augment, and contrast on a part"] = _plain with { Augment = true, ContrastEvery = 2 },
         ["all"] = _plain with
         {
+            Optimizers = TestTrials.TwoOptimizers,
             R1 = 1,
             Model = _plain.Model with { SpectralNorm = true, Norm = Norm.Batch },
             DiscriminatorUpdates = 2,

@@ -60,11 +60,9 @@ public sealed class UnpairedTaskTests
             ],
             updates
         );
-        Assert.All(task.Updates, update =>
-            Assert.Equal(
-                NameOf(update.Trained[0]) == "content_discriminator" ? (0.4, 5.0) : (1.0, (double?)null),
-                (update.LearningRateScale, update.ClipNorm)
-            )
+        Assert.Equal(
+            ["D_content", "D", "D_content", "G E G", "G G"],
+            task.Updates.Select(update => string.Join(" ", update.Trained.Select(task.GetNetwork)))
         );
 
         using var cycle = TaskCatalog.Create(UnpairedTrials.Cycle(), UnpairedTrials.Waves, ComputeDevice.Cpu);

@@ -26,6 +26,10 @@ internal static class UnpairedTrials
                 FeatureDim = 0,
                 Norm = Norm.Instance,
             },
+            Optimizers = new Dictionary<string, OptimizerConfig>
+            {
+                ["D_content"] = TestTrials.Config().Optimizer with { LearningRate = 8e-5, ClipNorm = 5 },
+            },
             BatchSize = 4,
             Negatives = 4,
             Unpaired = new UnpairedConfig
