@@ -137,7 +137,7 @@ public sealed class PythonReplica : Replica
         {
             _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, losses);
             var mustProve = outline.Proof is not null && ComputesAlike(manifest);
-            change = mustProve ? outline.FindChange(_state.Definition, _state.Prove()) : null;
+            change = mustProve ? outline.FindChange(_state.Definition, _state.Prove(outline.IsLast)) : null;
         }
         catch (StepException e) when (e.Fault == StepFault.Changed)
         {
@@ -149,9 +149,14 @@ public sealed class PythonReplica : Replica
             var causes = outline
                 .CompareVersions(_state.Definition)
                 .DefaultIfEmpty("a file that the step reads may have changed");
+            var problem = $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)})";
+
+            // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
             throw new TrainingConfigException(
-                $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)}). Its checkpoints are kept. "
-                    + $"Undo the change and resume it, or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
+                manifest.Epoch == 0
+                    ? problem
+                    : $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
+                        + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
             );
         }
     }

@@ -30,12 +30,20 @@ public sealed class ContinuingTests
     }
 
     [Fact]
-    public void A_step_that_starts_again_with_other_workers_says_how_to_keep_its_steps()
+    public void A_Dataset_is_only_continued_by_a_sweep_that_is_named_after_its_content()
     {
         var trial = new TrialSpec { Step = "vae.py:Step" };
         var next = Create("new", trial);
-        next.Spec.Resources.Workers = 2;
-        Assert.Mentions(EarlierRun.Explain(next, [Create("old", trial)])!, "from step 0", "start_from: old/0");
+        var withFolder = Create("new", new TrialSpec(trial) { Dataset = new() { Path = "photos" } });
+        Assert.True(EarlierRun.MustBeFresh(next.Spec, hasIdFromContent: false));
+        Assert.False(EarlierRun.MustBeFresh(next.Spec, hasIdFromContent: true));
+        Assert.False(EarlierRun.MustBeFresh(withFolder.Spec, hasIdFromContent: false));
+        Assert.Mentions(
+            EarlierRun.Explain(next, [Create("old", trial)], mustBeFresh: true)!,
+            "from step 0",
+            "--id-from-content",
+            "start_from: old/0"
+        );
     }
 
     [Fact]

@@ -151,6 +151,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var hasStep = StepFields.HasStep(spec);
         var output = hasStep ? new StepOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
         output?.SkipEarlierLines();
+        var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
         using (var connection = servers.Connect(cancel))
         {
             foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.SetAside.Length > 0))
@@ -161,7 +162,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
 
             await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend));
+            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend)) { MustBeFresh = mustBeFresh };
             await exclusive.StartAsync(
                 spec,
                 cancel,
@@ -183,7 +184,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         try
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
+            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, mustBeFresh, terminal.WriteInfo);
             revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -34,7 +35,7 @@ internal static class SweepCommands
         {
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
             Id = id,
-            Fresh = arguments.GetValue(Arguments.Fresh),
+            Fresh = arguments.GetValue(Arguments.Fresh) || EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent)),
         };
         try
         {

@@ -26,6 +26,9 @@ internal sealed class ExclusiveSweep(
     /// <summary>The sweeps that the results folder had before this one was submitted.</summary>
     public IReadOnlyList<Sweep> Earlier { get; private set; } = [];
 
+    /// <summary>True to reuse no trials of earlier sweeps, even without --fresh.</summary>
+    public bool MustBeFresh { get; init; }
+
     /// <summary>
     /// Stops all other sweeps, and submits the sweep of this run. If the sweep was stopped or failed in an earlier run, resumes it.
     /// </summary>
@@ -73,7 +76,7 @@ internal sealed class ExclusiveSweep(
         {
             Spec = await new Transfer(connection, terminal, cancel).UploadNetworksAsync(spec),
             Id = id,
-            Fresh = fresh,
+            Fresh = fresh || MustBeFresh,
         };
         var sweep = extends
             ? await connection.Sweeps.ExtendAsync(new() { Id = id, Spec = request.Spec }, connection.CheckDeadline)

@@ -177,6 +177,7 @@ internal static class SweepPlan
         )
         {
             Identity = state.Identity,
+            SweepName = state.Spec.Name,
             Trace = state.Trace,
             FirstEpoch = trial.FirstEpoch,
             MayStartOver = trial.MayStartOver,

@@ -120,11 +120,12 @@ internal sealed class TrialEnvironment(
     }
 
     /// <summary>Searches for results of an earlier trial that this one can reuse. Null if the trial has to train.</summary>
-    /// <remarks>A step in Python always trains: it can read files that its settings don't name.</remarks>
     /// <param name="device">One of the devices on which the trial would train now. Null if the trial has no devices yet.</param>
     private async Task<TrialView?> FindEarlier(TrialState state, Device? device)
     {
-        if (earlier is null || state.Order?.Trial.HasStep == true || !TrialLifecycle.MayReuseResults(state))
+        // A Python step can read any file. So only its workers can tell whether earlier results still hold.
+        var needsDevices = device is null && state.Order!.Trial.HasStep;
+        if (earlier is null || needsDevices || !TrialLifecycle.MayReuseResults(state))
         {
             return null;
         }

@@ -107,9 +107,12 @@ internal sealed class TrialGrain(
     public async Task<Obstacle?> Report(uint epoch, (int Step, Dictionary<string, double> Metrics)[] losses)
     {
         CountTime();
-        return TrialLifecycle.AcceptsReports(State, epoch)
-            ? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses), log)
-            : null;
+        if (!TrialLifecycle.AcceptsReports(State, epoch))
+        {
+            return null;
+        }
+
+        return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses), log);
     }
 
     public async Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint)
@@ -124,6 +127,11 @@ internal sealed class TrialGrain(
                 State.Quorum.Epoch
             );
             return null;
+        }
+
+        if (await AcceptProof() is { } unwritable)
+        {
+            return unwritable;
         }
 
         if (checkpoint.Name == State.Start?.Name)
@@ -315,6 +323,8 @@ internal sealed class TrialGrain(
         return found;
     }
 
+    private Task<Obstacle?> AcceptProof() => Obstacle.TryWrite(() => Write(TrialLifecycle.AcceptProof(State)), log);
+
     /// <summary>Lets other trials find a new checkpoint, even if this trial never ends. Reports it if they have other weights at the same step.</summary>
     private async Task CompareWithEarlier(CheckpointEntry checkpoint)
     {
@@ -326,7 +336,7 @@ internal sealed class TrialGrain(
         var order = State.Order!;
         if (!_isIndexed)
         {
-            _reuseIndex.Add(_id, order.Trial, took: null);
+            _reuseIndex.Add(_id, order.Trial, took: null, order.SweepName);
             _isIndexed = true;
         }
 
@@ -345,7 +355,7 @@ internal sealed class TrialGrain(
         if (State.Proposals.Count + order.Checkpoints.Count > 0)
         {
             var isFromStart = order.Run == 1 && State.Reused is null;
-            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null);
+            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null, order.SweepName);
         }
     }
 

@@ -160,6 +160,13 @@ internal static class TrialLifecycle
         };
     }
 
+    /// <summary>
+    /// Proposes the reused checkpoints of a Python step. Call it at each report of a worker, because workers only report after they have reproduced
+    /// the proof. Returns the same state object if no proof was due.
+    /// </summary>
+    public static TrialState AcceptProof(TrialState state) =>
+        state.Unproven is { } proven ? state with { Proposals = proven, Unproven = null } : state;
+
     /// <summary>Returns true if the trial hasn't started yet and may reuse the results of an earlier one instead of training.</summary>
     public static bool MayReuseResults(TrialState state) =>
         state is { Phase: TrialPhase.Queued, StartedAt: null, Reused: null, Order: { Stop: false, Fresh: false } order }
@@ -180,7 +187,8 @@ internal static class TrialLifecycle
 
         if (state.Order!.MayStartOver && view.Conflict is TrialConflict.NotExact or TrialConflict.Unusable)
         {
-            return new(StartOver(state), "");
+            var aside = TrialFolders.NameReplaced(state.Quorum.Epoch + 1);
+            return new(StartOver(state, $"starts over, as --fresh asks; its results so far move to its folder {aside}"), "");
         }
 
         if (view.Lease is not { } lease)
@@ -197,7 +205,7 @@ internal static class TrialLifecycle
     }
 
     /// <summary>Replaces the trial's training by a new one. The next scan of its folder sets the old checkpoints aside.</summary>
-    private static TrialState StartOver(TrialState state) =>
+    private static TrialState StartOver(TrialState state, string remark) =>
         state with
         {
             FirstEpoch = state.Quorum.Epoch + 1,
@@ -205,9 +213,9 @@ internal static class TrialLifecycle
             Proposals = [],
             Reused = null,
             Start = null,
+            Unproven = null,
             Reason = "requests devices",
-            Remark =
-                $"starts over, as --fresh asks; its results so far move to its folder {TrialFolders.NameReplaced(state.Quorum.Epoch + 1)}",
+            Remark = remark,
         };
 
     private static TrialDecision NextWhileRunning(TrialState state, TrialView view, QuorumTimeouts timeouts)
@@ -242,7 +250,7 @@ internal static class TrialLifecycle
 
     /// <summary>
     /// Reuses the results of an earlier trial. If some steps must still be trained, the trial
-    /// keeps its devices, but the sweep first compares the results with those of other trials.
+    /// keeps its devices, but the sweep first compares the results with those of other trials. Those of a Python step need a proof first.
     /// </summary>
     private static TrialDecision ReuseResults(TrialState state, ReusedResults reused) =>
         new(
@@ -251,7 +259,8 @@ internal static class TrialLifecycle
                 Phase = reused.IsWhole ? TrialPhase.Succeeded : TrialPhase.Queued,
                 Reason = reused.Reason,
                 Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
-                Proposals = reused.Checkpoints,
+                Proposals = state.Order!.Trial.HasStep ? [] : reused.Checkpoints,
+                Unproven = state.Order.Trial.HasStep ? reused.Checkpoints : null,
                 Start = reused.Start,
             },
             ""
@@ -359,6 +368,10 @@ internal static class TrialLifecycle
                 Reason =
                     $"stopped on request while it {obstacle.Text}; when it resumes, it repeats the steps since its last checkpoint",
             },
+            _ when decision.Cause == QuorumCause.Refused && state.Unproven is not null => StartOver(
+                Requeue(next, decision.Reason),
+                $"trains from the beginning, and takes nothing from {state.Reused!.TrialId}: {decision.Reason}"
+            ),
             _ when decision.Cause == QuorumCause.Refused => next with
             {
                 Phase = TrialPhase.Failed,
@@ -396,6 +409,6 @@ internal static class TrialLifecycle
 
     /// <summary>Returns true if the state that the trial reused from an earlier one is newer than all checkpoints of the trial itself.</summary>
     public static bool IsAtStart(TrialState state) =>
-        state.Start is { } start
+        state is { Start: { } start, Unproven: null }
         && state.Order!.Checkpoints.Concat(state.Proposals).All(checkpoint => checkpoint.Step < start.Step);
 }

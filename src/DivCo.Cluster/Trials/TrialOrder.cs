@@ -22,6 +22,9 @@ public sealed record TrialOrder(
     /// <summary>Identity of the sweep, see <see cref="Protocol.SweepClaim"/>. Sweeps that have the same id one after another differ in it.</summary>
     public string? Identity { get; init; }
 
+    /// <summary>Name of the sweep. A Python step only reuses the results of sweeps with the same name.</summary>
+    public string? SweepName { get; init; }
+
     /// <summary>Trace context of the span that sent the instructions. Null if they aren't traced.</summary>
     public string? Trace { get; init; }
 

@@ -46,6 +46,12 @@ public sealed record TrialState
     /// </summary>
     public CheckpointEntry? Start { get; init; }
 
+    /// <summary>
+    /// The reused checkpoints of a Python step, until a worker has reproduced their proof. The sweep doesn't learn of them before. Null if no proof
+    /// is due.
+    /// </summary>
+    public IReadOnlyList<CheckpointEntry>? Unproven { get; init; }
+
     /// <summary>Why the trial repeats the training of an earlier one, or that its result differs from it. Null if there is nothing to say.</summary>
     public string? Remark { get; init; }
 

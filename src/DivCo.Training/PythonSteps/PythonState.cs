@@ -36,7 +36,7 @@ internal sealed class PythonState : IDisposable
         {
             Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
             using var onCancel = cancel.Register(Python.Child.Kill);
-            Schedule = new StepSchedule(Definition, Python.Settings, config.Steps);
+            Schedule = new StepSchedule(Definition, Python.Settings);
             Batches = Own(StepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new StepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Configure();
@@ -102,6 +102,8 @@ internal sealed class PythonState : IDisposable
     /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
     public StateFiles Files => _files ?? Save();
 
+    private bool IsLast => Step >= Config.Steps;
+
     /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
     public byte[] ComputeFingerprint()
     {
@@ -143,22 +145,26 @@ internal sealed class PythonState : IDisposable
     {
         if (Config.Step!.IsExact)
         {
-            _proof ??= Rehearse("audit", abort);
+            _proof ??= Rehearse("audit", IsLast, abort);
         }
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
-    public IReadOnlyDictionary<string, string> Prove() => _proof ?? Rehearse("prove", CancellationToken.None);
+    /// <param name="isLast">See <see cref="StepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
+    public IReadOnlyDictionary<string, string> Prove(bool isLast) => Rehearse("prove", isLast, CancellationToken.None);
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
     public (StateFiles Files, StepOutline Outline) Copy()
     {
-        var proof = Config.Step!.IsExact && !IsParked ? Prove() : _proof;
+        var proof = Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
-        return (
-            files.Share(),
-            new(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof)
-        );
+        var outline = new StepOutline(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof)
+        {
+            IsLast = IsLast,
+            Starts = Definition.ListStarts(),
+            Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
+        };
+        return (files.Share(), outline);
     }
 
     /// <summary>Copies the state to the host and ends the child, after it has run out of memory. Returns false if the state is lost.</summary>
@@ -254,9 +260,9 @@ internal sealed class PythonState : IDisposable
         Python.Child.Call("configure", request, Sums.File.Handle, Batches.File.Handle);
     }
 
-    private Dictionary<string, string> Rehearse(string kind, CancellationToken abort)
+    private Dictionary<string, string> Rehearse(string kind, bool isLast, CancellationToken abort)
     {
-        var plan = Schedule.PlanRehearsal(Step);
+        var plan = Schedule.PlanRehearsal(Step, isLast);
         var request = new
         {
             plan.Updates,

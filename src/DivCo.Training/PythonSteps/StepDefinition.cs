@@ -79,6 +79,11 @@ internal sealed record StepDefinition(
         );
     }
 
+    public static Value ToValue(JsonElement json) =>
+        json.ValueKind == JsonValueKind.Number && json.TryGetDouble(out var number)
+            ? Value.ForNumber(number)
+            : Value.ForString(json.ToString());
+
     /// <summary>Returns each field below weights, numbers and optimizers that a trial sets, with the path that it stands for.</summary>
     private static IEnumerable<(string Field, string Path)> ListGiven(TrialSpec trial) =>
         from field in ParameterPath.In(trial)
@@ -88,11 +93,6 @@ internal sealed record StepDefinition(
         select (field, path);
 
     private static bool IsSetting(string path) => path.Split('.')[0] is "weights" or "numbers" or "optimizers";
-
-    private static Value ToValue(JsonElement json) =>
-        json.ValueKind == JsonValueKind.Number && json.TryGetDouble(out var number)
-            ? Value.ForNumber(number)
-            : Value.ForString(json.ToString());
 
     private static void ThrowIfAny(IEnumerable<string> errors)
     {

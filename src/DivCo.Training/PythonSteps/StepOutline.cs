@@ -30,6 +30,15 @@ internal sealed record StepOutline(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
+    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
+    public bool IsLast { get; init; }
+
+    /// <summary>The step of each network's first update.</summary>
+    public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
+
+    /// <summary>The step's own values below <c>optimizers</c>, by the paths of their fields.</summary>
+    public IReadOnlyDictionary<string, JsonElement> Defaults { get; init; } = new Dictionary<string, JsonElement>();
+
     /// <summary>Reads and verifies the file of a checkpoint.</summary>
     /// <exception cref="CheckpointException">The file is missing or damaged.</exception>
     public static StepOutline Read(string folder, CheckpointManifest manifest)

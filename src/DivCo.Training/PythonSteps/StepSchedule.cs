@@ -3,8 +3,7 @@ using DivCo.Training.Config;
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>The pure functions that say what a user's step does in each step: its updates, their learning rates, and its audits.</summary>
-/// <param name="steps">Number of steps of the trial.</param>
-internal sealed class StepSchedule(StepDefinition definition, StepSettings settings, int steps)
+internal sealed class StepSchedule(StepDefinition definition, StepSettings settings)
 {
     /// <summary>The settings of each network. Its schedule counts from its first update.</summary>
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; } =
@@ -42,15 +41,15 @@ internal sealed class StepSchedule(StepDefinition definition, StepSettings setti
 
     /// <summary>Returns the rehearsal for an audit or a proof: all updates that have started, even if they aren't due.</summary>
     /// <param name="step">Number of completed steps.</param>
-    public Rehearsal PlanRehearsal(int step)
+    /// <param name="isLast">True to rehearse the step before, because the user's tables and schedulers may end with the trial.</param>
+    public Rehearsal PlanRehearsal(int step, bool isLast)
     {
-        // The user's tables and schedulers may end with the trial.
-        var rehearsed = Math.Min(step, steps - 1);
+        var rehearsed = isLast ? step - 1 : step;
         var started = definition.Updates.Where(update => update.Start <= rehearsed);
         return new(
             rehearsed,
             [.. started.Select(update => Rehearse(update, rehearsed))],
-            step < steps ? ListDecays(step) : null
+            isLast ? null : ListDecays(step)
         );
     }
 

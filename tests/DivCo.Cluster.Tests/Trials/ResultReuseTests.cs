@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Rules;
 using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Trials;
@@ -116,17 +117,56 @@ public sealed class ResultReuseTests
         Assert.Null(Choose(Trial(80), Checkpoint(90)));
     }
 
-    [Fact]
-    public void Steps_do_not_matter_unless_the_learning_rate_depends_on_the_last_one()
+    /// <summary>The earlier trial has 100 steps, and the checkpoints 40, 80 and 100. A null for the first step of the decay stands for a constant rate.</summary>
+    [Theory]
+    [InlineData(null, 300, null, 100)]
+    [InlineData(null, 300, 200, 100)]
+    [InlineData(null, 300, 80, 80)]
+    [InlineData(80, 300, 280, 80)]
+    [InlineData(79, 300, 79, 40)]
+    [InlineData(0, 100, 0, 100)]
+    [InlineData(0, 300, 0, 0)]
+    public void A_trial_continues_as_far_as_the_learning_rates_are_equal(int? before, int steps, int? now, int reused)
     {
-        Assert.Equal(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(Trial(300)));
-        var shorter = Trial(100);
-        var longer = Trial(300);
-        var other = Trial(100);
-        shorter.Optimizer.Schedule = longer.Optimizer.Schedule = "linear";
-        other.Seed++;
-        Assert.NotEqual(ResultReuse.KeyOf(shorter), ResultReuse.KeyOf(longer));
-        Assert.NotEqual(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(other));
+        var earlier = Earlier(Decay(Trial(100), before), Checkpoint(40), Checkpoint(80), Checkpoint(100));
+        var trial = Decay(Trial(steps), now);
+        var (found, remark) = Decide(Order(trial), earlier, [OfLosses(10, ("loss_g", 1))]);
+        Assert.Equal(ResultReuse.KeyOf(earlier.Trial), ResultReuse.KeyOf(trial));
+        Assert.Equal((reused, reused < 100), (found?.Step ?? 0, remark is not null));
+
+        // Other weights only raise an alarm where the rates were equal.
+        var other = Checkpoint(100).Manifest with { StateSha256 = "other" };
+        Assert.Equal(reused == 100, ResultReuse.FindDifference(trial, other, [earlier]) is not null);
+
+        static TrialSpec Decay(TrialSpec trial, int? first)
+        {
+            if (first is { } step)
+            {
+                trial.Optimizers["D"] = new() { Schedule = "cosine", DecayFrom = step };
+            }
+
+            return trial;
+        }
+    }
+
+    [Fact]
+    public void A_Python_step_is_measured_again_and_follows_its_own_schedules()
+    {
+        var trial = new TrialSpec(Trial(100)) { Step = new string('a', 64), Optimizer = null };
+        var longer = new TrialSpec(trial) { Steps = 300 };
+        var late = new TrainedNetworks(new Dictionary<string, int> { ["late"] = 90 }, new TrialSpec());
+        var earlier = Earlier(trial, Checkpoint(90), Checkpoint(100)) with { Networks = late };
+        var found = Decide(Order(trial), earlier).Found!;
+        Assert.Equal((false, 100), (found.IsWhole, found.Step));
+        Assert.Equal([true, false], found.Checkpoints.Select(checkpoint => checkpoint.HasSampleMetrics));
+        Assert.Equal([90], found.Reports.Select(line => line.Step));
+
+        Assert.Null(Decide(Order(trial) with { SweepName = "other" }, earlier).Found);
+        Assert.Mentions(Decide(Order(new(trial) { Exact = false }), earlier).Remark!, "exact: false");
+
+        Assert.Equal(100, Decide(Order(longer), earlier).Found!.Step);
+        late.Defaults.Optimizers["late"] = new() { Schedule = "linear" };
+        Assert.Equal(90, Decide(Order(longer), earlier).Found!.Step);
     }
 
     /// <summary>

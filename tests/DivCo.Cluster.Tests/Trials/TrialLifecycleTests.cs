@@ -202,6 +202,33 @@ public sealed class TrialLifecycleTests
     }
 
     [Fact]
+    public void Reused_results_of_a_Python_step_only_count_after_their_proof()
+    {
+        var reused = Specs.Checkpoint(10, 1, epoch: 0);
+        var state = Running() with
+        {
+            Reused = new ReusedSteps("earlier/0", 15),
+            Unproven = [reused],
+            Start = Specs.Checkpoint(15, 1, epoch: 0),
+        };
+        var refused = new QuorumDecision(state.Quorum with { Phase = QuorumPhase.Halting }, [], [], "other rows")
+        {
+            Cause = QuorumCause.Refused,
+        };
+        Assert.Empty(TrialLifecycle.StopWaiting(state).Proposals);
+
+        var again = TrialLifecycle.ApplyQuorum(state, refused, null);
+        Assert.True(again is { Phase: TrialPhase.Queued, Reused: null, Start: null, Unproven: null, Proposals: [] });
+        Assert.True(again.IsReplaced(reused.Epoch));
+        Assert.Mentions(again.Remark!, "earlier/0", "other rows");
+
+        var proven = TrialLifecycle.AcceptProof(state);
+        Assert.Equal([reused], proven.Proposals);
+        Assert.Same(proven, TrialLifecycle.AcceptProof(proven));
+        Assert.Equal(TrialPhase.Failed, TrialLifecycle.ApplyQuorum(proven, refused, null).Phase);
+    }
+
+    [Fact]
     public void A_stop_ends_a_trial_that_cannot_write_without_waiting_for_a_checkpoint()
     {
         var state = Running();

@@ -57,10 +57,10 @@ public sealed class StepScheduleTests
     public void A_rehearsal_has_the_updates_that_have_started_and_never_goes_beyond_the_last_step()
     {
         var schedule = Create(new());
-        Assert.Equal(["g"], schedule.PlanRehearsal(9).Updates.Select(update => update.Name));
-        Assert.Equal(["g", "d", "r1"], schedule.PlanRehearsal(11).Updates.Select(update => update.Name));
-        Assert.NotNull(schedule.PlanRehearsal(Steps - 1).Decays);
-        Assert.True(schedule.PlanRehearsal(Steps) is { Step: Steps - 1, Decays: null });
+        Assert.Equal(["g"], schedule.PlanRehearsal(9, isLast: false).Updates.Select(update => update.Name));
+        Assert.Equal(["g", "d", "r1"], schedule.PlanRehearsal(11, isLast: false).Updates.Select(update => update.Name));
+        Assert.NotNull(schedule.PlanRehearsal(Steps - 1, isLast: false).Decays);
+        Assert.True(schedule.PlanRehearsal(Steps, isLast: true) is { Step: Steps - 1, Decays: null });
     }
 
     [Fact]
@@ -74,6 +74,6 @@ public sealed class StepScheduleTests
     private static StepSchedule Create(OptimizersSpec late)
     {
         var trial = new TrialSpec { Steps = Steps, Optimizers = { ["D"] = late } };
-        return new(_step, new StepSettings(trial, new(_step.ListStarts(), new TrialSpec())), Steps);
+        return new(_step, new StepSettings(trial, new(_step.ListStarts(), new TrialSpec())));
     }
 }

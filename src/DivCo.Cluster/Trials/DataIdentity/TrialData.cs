@@ -2,14 +2,15 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>SHA-256 hashes of the images that one server has for a trial.</summary>
-/// <param name="Train">Hash of the training images.</param>
+/// <param name="Train">Hash of the training images. Null if a Python step has its own Dataset.</param>
 /// <param name="Test">The <see cref="Dataset.PixelsSha256"/> of the test images. Null if there are none.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record TrialData(string Train, string? Test)
+public sealed record TrialData(string? Train, string? Test)
 {
     /// <summary>The <see cref="Dataset.PixelsSha256"/> of the training images.</summary>
     public string? Pixels { get; init; }
@@ -23,6 +24,11 @@ public sealed record TrialData(string Train, string? Test)
     /// <summary>Reads the images and returns their hashes. Null if the trial can't train on them; the trial itself then reports the reason.</summary>
     internal static TrialData? Read(string sweep, string? identity, TrialSpec trial, ServerOptions options)
     {
+        if (StepFields.HasPythonData(trial))
+        {
+            return new TrialData(Train: null, Test: null);
+        }
+
         var record = new DatasetRecord(
             options.GetSweepFolder(sweep),
             options.DataRoot,

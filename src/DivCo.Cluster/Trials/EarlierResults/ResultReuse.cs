@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
@@ -10,28 +11,35 @@ namespace DivCo.Cluster.Trials;
 /// arithmetic, and devices of the same hardware class, the trial would compute exactly the same weights. It takes the earlier trial's metrics only
 /// where it would compute the same ones. Its workers compute the others from the checkpoints.
 /// </summary>
+/// <remarks>
+/// A Python step can read files that no hash covers. So it only reuses trials of sweeps with its own name, its workers must reproduce the proof of
+/// the newest checkpoint, and they measure that checkpoint again.
+/// </remarks>
 internal static class ResultReuse
 {
     /// <summary>
     /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
-    /// step that both of them reach. The key includes the number of steps only if the learning rate depends on the last step.
+    /// step that both of them reach, as long as their learning rates are: see <see cref="TrainedTrial.FindLastSharedStep"/>.
     /// </summary>
-    public static string KeyOf(TrialSpec trial) => TrialHash.Of(SelectTraining(trial));
+    public static string KeyOf(TrialSpec trial)
+    {
+        var training = SelectTraining(trial);
+        foreach (var path in ParameterPath.In(trial).Where(OptimizerFields.IsOfDecay))
+        {
+            ParameterPath.Set(training, path, null);
+        }
 
-    /// <summary>Returns a copy of a trial with only the settings that decide its weights.</summary>
+        return TrialHash.Of(training);
+    }
+
+    /// <summary>Returns a copy of a trial with only the settings that decide its weights, and without its number of steps.</summary>
     public static TrialSpec SelectTraining(TrialSpec trial)
     {
         var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
         training.ClearReportEvery();
         training.ClearStartFrom();
+        training.ClearSteps();
         training.Dataset?.ClearPath();
-
-        // An own step may have a schedule in its file.
-        if (trial.Optimizer?.Schedule != "linear" && !trial.HasStep)
-        {
-            training.ClearSteps();
-        }
-
         return NetworkFields.ReplaceValues(new SweepSpec { Trial = training }, NetworkFields.HashOf).Trial;
     }
 
@@ -54,6 +62,11 @@ internal static class ResultReuse
     )
     {
         var trial = order.Trial;
+        if (trial.HasStep && earlier.SweepName != order.SweepName)
+        {
+            return new(null, null);
+        }
+
         var same = earlier
             .Checkpoints.Where(one => FindObstacle(trial, one.Manifest, hardwareClass, data) is null)
             .OrderBy(one => (one.Manifest.Step, one.Manifest.Epoch))
@@ -75,6 +88,18 @@ internal static class ResultReuse
             );
         }
 
+        var lastShared = earlier.FindLastSharedStep(trial);
+        var otherRates = same.RemoveAll(one => one.Manifest.Step > lastShared) > 0
+            ? $"the schedule of {earlier.Id} gives other learning rates after step {lastShared}"
+            : null;
+        if (same.Count == 0)
+        {
+            // With another schedule, nobody expects the trial to continue.
+            var hasSameSchedule = TrialHash.Of(SelectTraining(trial)) == TrialHash.Of(SelectTraining(earlier.Trial));
+            var advice = trial.HasOrigin ? "" : $"; {SuggestStart($"{earlier.Id}")}";
+            return new(null, hasSameSchedule ? $"trains from the beginning: {otherRates}{advice}" : null);
+        }
+
         var valid = ValidValues.Find(trial, earlier, data);
         same = same.ConvertAll(valid.Filter);
         var reports = SelectReports(trial, earlier, history, same, valid);
@@ -84,8 +109,9 @@ internal static class ResultReuse
             .MinBy(one => one!.Step);
         same.RemoveAll(one => one.Manifest.Step > gap?.Step);
         var step = same.Count == 0 ? 0 : same[^1].Manifest.Step;
+        var withoutGap = otherRates is null ? DescribeHistory(earlier, history) : $"trains again from step {step}: {otherRates}";
         var remark = gap is null
-            ? DescribeHistory(earlier, history)
+            ? withoutGap
             : $"trains again from step {step}: {gap.Need.Rule} needs {string.Join(" and ", gap.Need.Metrics)} at step {gap.Step}, which {earlier.Id} doesn't have";
         if (same.Count == 0)
         {
@@ -101,9 +127,16 @@ internal static class ResultReuse
             );
         }
 
+        if (trial.HasStep)
+        {
+            same[^1] = same[^1] with { Samples = null, Evaluation = null };
+            reports.RemoveAll(line => line.Kind == LineKind.Checkpoint && line.Step == step);
+        }
+
         var own = same.FindAll(one => HasCheckpoint(trial, one.Manifest.Step));
         var isWhole =
             step == trial.Steps
+            && !trial.HasStep
             && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
         var start = HasCheckpoint(trial, step) ? null : same[^1];
         return new(
@@ -120,7 +153,7 @@ internal static class ResultReuse
         List<TrainedTrial> trusted = [];
         foreach (var trial in earlier.OrderByDescending(trial => trial.Checkpoints.Max(one => one.Manifest.WrittenAt)))
         {
-            if (trial.Checkpoints.All(one => FindDifference(one.Manifest, trusted) is null))
+            if (trial.Checkpoints.All(one => FindDifference(trial.Trial, one.Manifest, trusted) is null))
             {
                 trusted.Add(trial);
             }
@@ -130,10 +163,11 @@ internal static class ResultReuse
     }
 
     /// <summary>Returns a message if a checkpoint should be equal to one of another trial with the same key, but isn't. Otherwise null.</summary>
-    public static string? FindDifference(CheckpointManifest own, IEnumerable<TrainedTrial> others)
+    public static string? FindDifference(TrialSpec settings, CheckpointManifest own, IEnumerable<TrainedTrial> others)
     {
         return (
             from trial in others
+            where own.Step <= trial.FindLastSharedStep(settings)
             from other in trial.Checkpoints.Select(checkpoint => checkpoint.Manifest)
             where own.Step == other.Step && own.StateSha256 != other.StateSha256
             where own.Inexact != true && Conditions(own) == Conditions(other)
@@ -201,6 +235,11 @@ internal static class ResultReuse
         if (manifest.PixelsSha256 != data.Pixels)
         {
             return "other pixels in its prepared images";
+        }
+
+        if (trial is { HasExact: true, Exact: false })
+        {
+            return "with exact: false, nothing proves that the step still computes the same";
         }
 
         if (manifest.HardwareClass != hardwareClass || !manifest.HasCurrentArithmetic || manifest.Inexact == true)
@@ -347,7 +386,18 @@ internal sealed record TrainedTrial(
     TimeSpan? Took,
     IReadOnlyList<WrittenCheckpoint> Checkpoints,
     IReadOnlySet<int> Pictures
-);
+)
+{
+    /// <inheritdoc cref="TrialOrder.SweepName"/>
+    public string? SweepName { get; init; }
+
+    /// <summary>The networks of a Python step. Null for a built-in task.</summary>
+    public TrainedNetworks? Networks { get; init; }
+
+    /// <summary>Returns the last step up to which a trial with the same key has the same learning rates.</summary>
+    public int FindLastSharedStep(TrialSpec other) =>
+        LearningRateSchedule.FindLastSharedStep(Trial, other, Networks ?? TrainedNetworks.Of(Trial));
+}
 
 /// <param name="Found">The results to reuse. Null if there are none.</param>
 /// <param name="Remark">Why the trial takes less than users would expect. Null if it doesn't.</param>

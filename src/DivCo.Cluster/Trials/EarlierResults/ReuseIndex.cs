@@ -3,6 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Cluster.Trials;
 
@@ -18,20 +19,17 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
     /// <summary>Records that a trial has checkpoints that others can reuse.</summary>
     /// <param name="took">Training time of the trial, from its first step on. Null if that's unknown.</param>
-    public void Add(TrialId id, TrialSpec trial, TimeSpan? took)
+    /// <param name="sweepName">See <see cref="TrialOrder.SweepName"/>.</param>
+    public void Add(TrialId id, TrialSpec trial, TimeSpan? took, string? sweepName = null)
     {
-        if (trial.HasStep)
-        {
-            return; // its settings don't name everything that decides its weights
-        }
-
         var folder = FolderOf(trial);
         try
         {
             Directory.CreateDirectory(folder);
             var file = Path.Combine(folder, $"{id.Index}-{id.Sweep}");
             var version = ReadEntry(file)?.MetricsVersion ?? MetricNames.Version;
-            AtomicFile.Write(file, JsonSerializer.Serialize(new Entry(TrialFile.Write(trial), version, took)));
+            var entry = new Entry(TrialFile.Write(trial), version, took, sweepName);
+            AtomicFile.Write(file, JsonSerializer.Serialize(entry));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -64,10 +62,15 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>Compares a trial's new checkpoint with those of other trials, see <see cref="ResultReuse.FindDifference"/>.</summary>
     public string? FindDifference(TrialId id, TrialOrder order, string checkpoint)
     {
+        if (order.Trial.HasStep)
+        {
+            return null; // a file that it reads may have changed
+        }
+
         var others = Find(id, order.Trial, except: []);
         var folder = new CheckpointFolder(options.GetTrialFolders(id).Checkpoints, time);
         return others.Count > 0 && FindCheckpoint(folder, checkpoint, order.TrialHash) is { } own
-            ? ResultReuse.FindDifference(own.Manifest, others)
+            ? ResultReuse.FindDifference(order.Trial, own.Manifest, others)
             : null;
     }
 
@@ -204,15 +207,45 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 .OfType<WrittenCheckpoint>()
                 .ToList();
             var pictures = options.GetTrialFolders(id).ListPictures().Select(picture => picture.Step).ToHashSet();
-            return checkpoints.Count == 0
-                ? null
-                : new TrainedTrial(id, trial, entry.MetricsVersion, entry.Took, checkpoints, pictures);
+            var found = new TrainedTrial(id, trial, entry.MetricsVersion, entry.Took, checkpoints, pictures)
+            {
+                SweepName = entry.SweepName,
+            };
+            found = trial.HasStep ? ReadOutlines(found) : found;
+            return found.Checkpoints.Count == 0 ? null : found;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             log.LogWarning("The results of {Trial} can't be read: {Message}", id, e.Message);
             return null;
         }
+    }
+
+    /// <summary>Adds the networks of a Python step. Leaves out checkpoints that should have a proof, but have none.</summary>
+    private static TrainedTrial ReadOutlines(TrainedTrial trial)
+    {
+        List<WrittenCheckpoint> usable = [];
+        foreach (var checkpoint in trial.Checkpoints)
+        {
+            try
+            {
+                var outline = PythonCheckpoint.Read(checkpoint);
+                if (outline.HasProof || checkpoint.Manifest.Inexact == true)
+                {
+                    usable.Add(checkpoint);
+                    trial = trial with { Networks = outline.Networks };
+                }
+            }
+            catch (CheckpointException)
+            {
+                // It's damaged, or was deleted just now.
+            }
+        }
+
+        return trial with
+        {
+            Checkpoints = usable,
+        };
     }
 
     /// <summary>Returns a checkpoint. Null if it's damaged, belongs to another trial, or was deleted just now.</summary>
@@ -235,5 +268,5 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     }
 
     /// <param name="Trial">The trial in the format of <see cref="TrialFile"/>.</param>
-    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took);
+    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took, string? SweepName);
 }

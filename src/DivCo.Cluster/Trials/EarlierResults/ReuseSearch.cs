@@ -66,13 +66,14 @@ internal sealed class ReuseSearch(
 
         if (_search is null)
         {
-            if (device is not null && _withoutResults.Contains(device.HardwareClass))
+            var hardwareClass = device?.GetClass(state.Order.Trial.HasStep);
+            if (hardwareClass is not null && _withoutResults.Contains(hardwareClass))
             {
                 return (true, null);
             }
 
             _search = Search(state, device);
-            _searchedClass = device?.HardwareClass;
+            _searchedClass = hardwareClass;
         }
 
         var (hasEnded, results) = await WaitForSearch();
@@ -149,7 +150,8 @@ internal sealed class ReuseSearch(
                 )
                 {
                     var history = await reuseIndex.ReadHistory(trial.Id);
-                    decisions.Add(ResultReuse.Choose(order, trial, history, candidate.HardwareClass, data));
+                    var hardwareClass = candidate.GetClass(order.Trial.HasStep);
+                    decisions.Add(ResultReuse.Choose(order, trial, history, hardwareClass, data));
                 }
             }
         }
