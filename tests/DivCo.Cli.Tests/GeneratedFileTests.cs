@@ -1,4 +1,8 @@
+using System.CommandLine;
 using System.Text;
+using DivCo.Cli.Commands;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
@@ -6,7 +10,7 @@ using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Files that are generated from the declarations of the settings. <c>tests/generate</c> runs these tests to write them.</summary>
+/// <summary>Files that are generated from the declarations of the settings and the commands. <c>tests/generate</c> runs these tests to write them.</summary>
 public sealed class GeneratedFileTests
 {
     private static readonly Dictionary<Type, string> _protoTypes = new()
@@ -27,6 +31,26 @@ public sealed class GeneratedFileTests
     {
         Compare("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out);
         Compare("docs/fields.md", Page());
+    }
+
+    /// <summary>A feature needs a user who asked for it. This list shows each new command or option in the review of its change.</summary>
+    [Fact]
+    public void The_list_of_commands_and_options_is_up_to_date()
+    {
+        var root = CommandTree.Build(new Invocation(new Terminal(TextWriter.Null, TextWriter.Null, false)));
+        root.Subcommands.OfType<ServerCommand>().Single().AddSettings();
+        var lines = ListLines(root, "divco").Order(StringComparer.Ordinal);
+        Compare("tests/DivCo.Cli.Tests/commands.txt", string.Concat(lines.Select(line => $"{line}\n")));
+
+        static IEnumerable<string> ListLines(Command command, string start) =>
+            [
+                Mark(start, command),
+                .. command.Arguments.Select(argument => Mark($"{start} <{argument.Name}>", argument)),
+                .. command.Options.Select(option => Mark($"{start} {option.Name}", option)),
+                .. command.Subcommands.SelectMany(inner => ListLines(inner, $"{start} {inner.Name}")),
+            ];
+
+        static string Mark(string line, Symbol symbol) => symbol.Hidden ? $"{line} (hidden)" : line;
     }
 
     private static void Compare(string file, string text)

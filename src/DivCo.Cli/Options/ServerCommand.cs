@@ -15,11 +15,12 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
         foreach (var setting in Setting.All)
         {
             var help = setting.Default is null ? setting.Description : $"{setting.Description} [{setting.Default}]";
-            Add(
-                setting.IsSwitch
-                    ? new Option<bool>(setting.Flag) { Description = help }
-                    : new Option<string?>(setting.Flag) { Description = help, HelpName = "value" }
-            );
+            Option option = setting.IsSwitch
+                ? new Option<bool>(setting.Flag)
+                : new Option<string?>(setting.Flag) { HelpName = "value" };
+            option.Description = help;
+            option.Hidden = setting.IsHidden;
+            Add(option);
         }
     }
 

@@ -6,6 +6,7 @@ namespace DivCo.Cluster.Options;
 /// <summary>
 /// All settings of a server with their defaults. Each setting can come from a flag (<c>--api-port</c>) or an environment variable
 /// (<c>DIVCO_SERVER_API_PORT</c>). Help and <c>--print-config</c> list the settings in the order of this class.
+/// The help leaves out those that aren't browsable: only divco itself and tests use them.
 /// </summary>
 internal sealed class ServerSettings
 {
@@ -44,6 +45,7 @@ internal sealed class ServerSettings
     public bool StepsOnly { get; init; }
 
     [Description("Duration of a step on simulated devices (default: 1ms)")]
+    [Browsable(false)]
     public string? SimStep { get; init; }
 
     [Description("Folder for specs, metrics, checkpoints and pictures, shared by all servers")]
@@ -129,6 +131,7 @@ internal sealed class ServerSettings
         Description("Train only the steps with these SHA-256 hashes, separated by commas; used by 'divco run'"),
         RegularExpression("[0-9a-f]{64}(,[0-9a-f]{64})*", ErrorMessage = "must be SHA-256 hashes, separated by commas")
     ]
+    [Browsable(false)]
     public string? AllowedSteps { get; init; }
 
     [Description(
@@ -137,12 +140,14 @@ internal sealed class ServerSettings
     public bool Metrics { get; init; }
 
     [Description("JSON file to write when the server is ready, with its pid and addresses")]
+    [Browsable(false)]
     public string? ReadyFile { get; init; }
 
     [
         Description("Stop when this process has ended"),
         Range(1, int.MaxValue, ErrorMessage = "must be the id of a process")
     ]
+    [Browsable(false)]
     public int? ParentPid { get; init; }
 
     [
@@ -165,12 +170,15 @@ internal sealed class ServerSettings
         Description("Stop trials after this step, with a checkpoint; used by 'divco verify'"),
         Range(1, int.MaxValue, ErrorMessage = "must be a step, from 1 on")
     ]
+    [Browsable(false)]
     public int? StopAfterStep { get; init; }
 
     [Description("Slurm job that this server belongs to; puts the API on loopback, without TLS; used by 'divco run'")]
+    [Browsable(false)]
     public string? Job { get; init; }
 
     [Description("Exchange address of the server that opens the records of --job (default: this server opens them)")]
+    [Browsable(false)]
     public string? Leader { get; init; }
 
     /// <summary>Returns the user's folder for data that doesn't belong to a single results folder.</summary>

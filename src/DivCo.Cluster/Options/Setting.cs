@@ -32,6 +32,9 @@ internal sealed record Setting(PropertyInfo Property)
     /// <summary>True for a flag without a value, such as --insecure. In a variable, the setting's value is true or false.</summary>
     public bool IsSwitch => Property.PropertyType == typeof(bool);
 
+    /// <summary>True if only programs use the setting, so that the help leaves it out.</summary>
+    public bool IsHidden => Property.GetCustomAttribute<BrowsableAttribute>() is { Browsable: false };
+
     /// <summary>True if the value must not be shown.</summary>
     public bool IsSecret => Property.GetCustomAttribute<PasswordPropertyTextAttribute>() is not null;
 
