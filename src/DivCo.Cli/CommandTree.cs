@@ -18,7 +18,9 @@ internal static class CommandTree
     }
 
     private static RootCommand CreateRootCommand(Invocation invoke) =>
-        new("Trains generative models on any number of GPUs or cores, and searches their settings. Use its GANs, or your own step in PyTorch.")
+        new(
+            "Trains generative models on any number of GPUs or cores, and searches their settings. Use its GANs, or your own step in PyTorch."
+        )
         {
             Arguments.Server,
             Arguments.Authority,

@@ -149,7 +149,8 @@ public sealed class PythonReplica : Replica
             var causes = outline
                 .CompareVersions(_state.Definition)
                 .DefaultIfEmpty("a file that the step reads may have changed");
-            var problem = $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)})";
+            var problem =
+                $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)})";
 
             // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
             throw new TrainingConfigException(

@@ -162,7 +162,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
 
             await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend)) { MustBeFresh = mustBeFresh };
+            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend))
+            {
+                MustBeFresh = mustBeFresh,
+            };
             await exclusive.StartAsync(
                 spec,
                 cancel,
@@ -184,7 +187,12 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         try
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, mustBeFresh, terminal.WriteInfo);
+            var revisions = EarlierRun.WatchAsync(
+                servers.FollowAsync(id, giveUp.Token),
+                earlier,
+                mustBeFresh,
+                terminal.WriteInfo
+            );
             revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;

@@ -35,7 +35,9 @@ internal static class SweepCommands
         {
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
             Id = id,
-            Fresh = arguments.GetValue(Arguments.Fresh) || EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent)),
+            Fresh =
+                arguments.GetValue(Arguments.Fresh)
+                || EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent)),
         };
         try
         {

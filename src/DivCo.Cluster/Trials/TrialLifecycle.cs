@@ -188,7 +188,10 @@ internal static class TrialLifecycle
         if (state.Order!.MayStartOver && view.Conflict is TrialConflict.NotExact or TrialConflict.Unusable)
         {
             var aside = TrialFolders.NameReplaced(state.Quorum.Epoch + 1);
-            return new(StartOver(state, $"starts over, as --fresh asks; its results so far move to its folder {aside}"), "");
+            return new(
+                StartOver(state, $"starts over, as --fresh asks; its results so far move to its folder {aside}"),
+                ""
+            );
         }
 
         if (view.Lease is not { } lease)

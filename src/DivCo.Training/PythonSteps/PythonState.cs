@@ -158,7 +158,13 @@ internal sealed class PythonState : IDisposable
     {
         var proof = Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
-        var outline = new StepOutline(_listed!.Frozen, _listed.Keys, Definition.Versions, Definition.Rows?.Fingerprint, proof)
+        var outline = new StepOutline(
+            _listed!.Frozen,
+            _listed.Keys,
+            Definition.Versions,
+            Definition.Rows?.Fingerprint,
+            proof
+        )
         {
             IsLast = IsLast,
             Starts = Definition.ListStarts(),

@@ -7,9 +7,7 @@ internal sealed class StepSchedule(StepDefinition definition, StepSettings setti
 {
     /// <summary>The settings of each network. Its schedule counts from its first update.</summary>
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; } =
-        definition
-            .ListNetworks()
-            .ToDictionary(network => network, settings.GetOptimizer);
+        definition.ListNetworks().ToDictionary(network => network, settings.GetOptimizer);
 
     /// <summary>Returns the positions of the updates that run in a step.</summary>
     public IEnumerable<int> ListDue(int step) =>

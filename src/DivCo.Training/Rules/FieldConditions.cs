@@ -178,8 +178,7 @@ internal static class FieldConditions
     public static bool IsBicycleGan(TrialSpec trial) =>
         trial.Task == Tasks.Paired && !IsTrainedInTurns(trial) && !IsPix2Pix(trial);
 
-    public static bool IsCrossCycle(TrialSpec trial) =>
-        trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
+    public static bool IsCrossCycle(TrialSpec trial) => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     public static bool IsTrainedInTurns(TrialSpec trial) =>

@@ -27,7 +27,8 @@ public static class OptimizerFields
             yield return declared with
             {
                 Path = $"{Named}.{ParameterPath.AnyName}.{name}",
-                Help = $"Like {declared.Path}, for one network: G, D, E or D_content of a built-in task, or one of your step's.",
+                Help =
+                    $"Like {declared.Path}, for one network: G, D, E or D_content of a built-in task, or one of your step's.",
                 Default = new($"{declared.Path}, else the network's own"),
                 OtherNames = [],
             };

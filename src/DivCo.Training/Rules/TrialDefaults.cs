@@ -77,7 +77,9 @@ internal static class TrialDefaults
     public static IEnumerable<Violation> FindUnused(SweepSpec spec, FieldValues space) =>
         from field in TrialFields.In(spec)
         where space.IsSet(field.Path) && !space.Corners.Any(field.HasMeaningIn)
-        let error = field.BelongsToOtherWay(space.Corners[0]) ? StepFields.DescribeUnused(field.Path) : field.When!.Error
+        let error = field.BelongsToOtherWay(space.Corners[0])
+            ? StepFields.DescribeUnused(field.Path)
+            : field.When!.Error
         select new Violation(space.FieldOf(field.Path), error);
 
     private static object? FindValue(SpecField field, TrialSpec given, TrialSpec trial)

@@ -1,8 +1,8 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Rules;
+using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;

@@ -79,6 +79,15 @@ public sealed class PythonPackageTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
+    public async Task Built_in_tasks_and_Python_steps_have_the_same_features()
+    {
+        await using var scenario = new Scenario();
+        scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        await Run(scenario, "test_both_ways.py");
+    }
+
+    [Fact]
     public async Task Each_field_that_can_name_a_file_is_tested_as_an_input()
     {
         await using var scenario = new Scenario();

@@ -30,7 +30,9 @@ public sealed class LearningRateScheduleTests
     public void The_published_factors(string code, int epoch, int from, int length, double factor) =>
         Assert.Equal(
             factor,
-            new LearningRateSchedule(DecayCurve.Linear, from, from + length + 1).Factor(code == "MSGAN" ? epoch - 1 : epoch),
+            new LearningRateSchedule(DecayCurve.Linear, from, from + length + 1).Factor(
+                code == "MSGAN" ? epoch - 1 : epoch
+            ),
             6
         );
 
@@ -61,7 +63,10 @@ public sealed class LearningRateScheduleTests
     {
         var config = Parse($$"""{"task": "unpaired" {{fields}} }""");
         var content = config.GetOptimizer("D_content");
-        Assert.Equal((rate, own, clip), (config.GetOptimizer("E").LearningRate, content.LearningRate, content.ClipNorm));
+        Assert.Equal(
+            (rate, own, clip),
+            (config.GetOptimizer("E").LearningRate, content.LearningRate, content.ClipNorm)
+        );
     }
 
     private static TrainingConfig Parse(string trial)

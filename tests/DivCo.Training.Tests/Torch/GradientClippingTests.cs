@@ -12,9 +12,8 @@ public sealed class GradientClippingTests
     {
         float[] gradient = [3, 0, -4];
         var parts = GradientClipping.Apply([TensorMemory.Float32([3, 0], 2), TensorMemory.Float32([-4], 1)], limit);
-        Assert.All(
-            gradient.Zip(parts.SelectMany(part => ComputeDevice.Read<float>(part))),
-            pair => Assert.Equal(pair.First * factor, pair.Second, 1e-6)
+        Assert.All(gradient.Zip(parts.SelectMany(part => ComputeDevice.Read<float>(part))), pair =>
+            Assert.Equal(pair.First * factor, pair.Second, 1e-6)
         );
     }
 }

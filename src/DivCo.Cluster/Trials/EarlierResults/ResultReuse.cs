@@ -78,7 +78,8 @@ internal static class ResultReuse
             var isOtherProject =
                 earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train
                 && earlier.Trial.Dataset.Path != trial.Dataset.Path;
-            var canStart = !trial.HasOrigin && earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train;
+            var hasOtherData = earlier.Checkpoints[0].Manifest.DatasetSha256 != data.Train;
+            var canStart = !trial.HasOrigin && (hasOtherData || trial is { HasExact: true, Exact: false });
             var advice = canStart ? $"; {SuggestStart($"{earlier.Id}")}" : "";
             return new(
                 null,
@@ -89,9 +90,10 @@ internal static class ResultReuse
         }
 
         var lastShared = earlier.FindLastSharedStep(trial);
-        var otherRates = same.RemoveAll(one => one.Manifest.Step > lastShared) > 0
-            ? $"the schedule of {earlier.Id} gives other learning rates after step {lastShared}"
-            : null;
+        var otherRates =
+            same.RemoveAll(one => one.Manifest.Step > lastShared) > 0
+                ? $"the schedule of {earlier.Id} gives other learning rates after step {lastShared}"
+                : null;
         if (same.Count == 0)
         {
             // With another schedule, nobody expects the trial to continue.
@@ -109,7 +111,9 @@ internal static class ResultReuse
             .MinBy(one => one!.Step);
         same.RemoveAll(one => one.Manifest.Step > gap?.Step);
         var step = same.Count == 0 ? 0 : same[^1].Manifest.Step;
-        var withoutGap = otherRates is null ? DescribeHistory(earlier, history) : $"trains again from step {step}: {otherRates}";
+        var withoutGap = otherRates is null
+            ? DescribeHistory(earlier, history)
+            : $"trains again from step {step}: {otherRates}";
         var remark = gap is null
             ? withoutGap
             : $"trains again from step {step}: {gap.Need.Rule} needs {string.Join(" and ", gap.Need.Metrics)} at step {gap.Step}, which {earlier.Id} doesn't have";

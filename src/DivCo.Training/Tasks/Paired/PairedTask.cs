@@ -20,7 +20,11 @@ internal sealed class PairedTask : GanTask
         : base(config, pairs, device)
     {
         _networks = new PairedNetworks(this);
-        NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters, _networks.RandomDiscriminatorParameters);
+        NameNetwork(
+            TrainedNetworks.Discriminator,
+            _networks.DiscriminatorParameters,
+            _networks.RandomDiscriminatorParameters
+        );
         NameNetwork(TrainedNetworks.Encoder, _networks.EncoderParameters);
         Generating = [_networks.GeneratorParameters];
         Updates = [new PairedUpdate(this, _networks, new ShardBatch(this, _networks, pairs))];

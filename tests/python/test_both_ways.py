@@ -1,0 +1,195 @@
+"""Runs the same tests for a built-in task, a Python step with a folder, and a Python step with a Dataset.
+
+They follow the table in docs/steps.md, and share one server. PythonPackageTests runs this file; by hand:
+
+PYTHONPATH=src/python python tests/python/test_both_ways.py StepWithDataset -k continue
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+import time
+import unittest
+
+import divco
+import torch
+from divco import _program
+from PIL import Image
+from safetensors.torch import load_file
+from torch import nn
+from torch.nn import functional as F
+from torch.utils.data import TensorDataset
+
+SIZE = 32
+FOLDER = {"task": "class_conditional", "dataset": {"name": "image-folder", "path": "images"}}
+
+
+class Gan(nn.Module):
+    def __init__(self, schedule=None):
+        super().__init__()
+        self.G = nn.Linear(6, SIZE * SIZE)
+        self.D = nn.Linear(SIZE * SIZE, 1)
+        self.optimizers = {"D": {"schedule": schedule}}
+
+    @divco.update("D")
+    def d(self, batch):
+        fake = self.sample(batch)["image"]
+        return F.softplus(self.D(fake.flatten(1))) + F.softplus(-self.D(batch["image"].flatten(1)))
+
+    @divco.update("G")
+    def g(self, batch):
+        sign = 1 if os.path.exists("changed") else -1  # a file that the step's identity can't know
+        return F.softplus(sign * self.D(self.sample(batch)["image"].flatten(1)))
+
+    def sample(self, batch):
+        labels = F.one_hot(batch["label"], 2)
+        latents = torch.randn(len(labels), 4, device=labels.device)
+        return {"image": self.G(torch.cat([latents, labels], 1)).tanh().view(-1, 1, SIZE, SIZE)}
+
+
+def draw_images(count, seed):
+    """Returns dark and bright images, uint8 [count, SIZE, SIZE], and their classes."""
+    labels = torch.arange(count) % 2
+    noise = torch.randint(100, (count, SIZE, SIZE), generator=torch.Generator().manual_seed(seed))
+    return (noise + 150 * labels.view(-1, 1, 1)).byte(), labels
+
+
+SPLITS = {"train": draw_images(32, seed=0), "test": draw_images(16, seed=1)}
+
+
+def setUpModule():
+    unittest.enterModuleContext(contextlib.chdir(unittest.enterModuleContext(tempfile.TemporaryDirectory())))
+    for split, (images, labels) in SPLITS.items():
+        for index, (image, label) in enumerate(zip(images, labels)):
+            file = pathlib.Path(f"images/{split}/{label}/{index:02}.png")
+            file.parent.mkdir(parents=True, exist_ok=True)
+            Image.frombytes("L", (SIZE, SIZE), bytes(image.flatten().tolist())).save(file)
+
+    options = ["--results=results", "--devices=cpu:2", "--ready-file=ready", "--allow-code"]
+    options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
+    with open("server.log", "w") as log:
+        server = subprocess.Popen([_program.find_program(), "serve", "--no-restart", *options], stdout=log, stderr=log)
+    unittest.addModuleCleanup(server.wait)
+    unittest.addModuleCleanup(server.terminate)
+    deadline = time.monotonic() + 120
+    while not os.path.exists("ready"):
+        assert server.poll() is None and time.monotonic() < deadline, pathlib.Path("server.log").read_text()
+        time.sleep(0.05)
+    Features.server = json.loads(pathlib.Path("ready").read_text())["api"]
+
+
+class Features:
+    """The tests of all ways. Each test has its own seed, so that it reuses no trial of another one."""
+
+    server: str
+    source: object
+    own_settings: dict
+    prefixes = {"G": "G.", "D": "D."}
+    """The start of the names of each network's tensors in checkpoints."""
+
+    def train(self, **settings):
+        common = {"name": "ways", "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2, "keep_last": 9}}
+        return divco.run(self.source, server=self.server, progress=False, **(common | self.own_settings | settings))
+
+    def train_again(self, sweep):
+        """Trains the same sweep from step 0, on one worker."""
+        options = _program.to_options(fresh=True, workers=1, server=self.server)
+        id = _program.call("submit", f"results/{sweep.id}/spec.yaml", *options)["id"]
+        again = divco.Sweep(id, server=self.server, progress=False).wait()
+        self.assertNotIn("reused", self.get_status(again))
+        return again
+
+    def get_status(self, sweep):
+        return _program.call("get", f"{sweep.id}/0", "--server", self.server)
+
+    def read_checkpoint(self, sweep, step, file):
+        [path] = pathlib.Path("results", sweep.id).glob(f"trials/0/checkpoints/step-{step:06}-*/{file}.safetensors")
+        return load_file(path)
+
+    def test_more_steps_and_workers_continue_with_the_hash_of_one_training(self):
+        settings = {"seed": 1, "optimizer": {"type": "adamw", "clip": 0.01, "warmup": 4, "average": 0.9}}
+        first = self.train(steps=3, **settings)
+        longer = self.train(steps=6, resources={"workers": 2}, **settings)
+        self.assertEqual({"trial_id": f"{first.id}/0", "steps": 3}, self.get_status(longer)["reused"])
+        whole = self.train_again(longer)
+        self.assertEqual(whole[0].weights_sha256, longer[0].weights_sha256)
+        self.assertEqual(whole[0].value, longer[0].value)
+
+    def test_a_falling_rate_continues_from_before_its_decay(self):
+        self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
+        longer = self.train(seed=2, steps=6, optimizer={"schedule": "cosine", "decay_from": 4})
+        status = self.get_status(longer)
+        self.assertEqual(2, status["reused"]["steps"])
+        self.assertRegex(status["remark"], "learning rates after step 2")
+        self.assertEqual(self.train_again(longer)[0].weights_sha256, longer[0].weights_sha256)
+
+    def test_each_network_gets_AdamW_its_limit_and_its_rate(self):
+        """Without momentum, Adam stores the clipped gradient, and moves each weight by the rate against its sign."""
+        common = {"type": "adamw", "lr": 0.1, "beta1": 0, "beta2": 0, "epsilon": 1e-20, "weight_decay": 0.5}
+        sweep = self.train(
+            seed=3,
+            steps=3,
+            optimizer=common | {"clip": 1e-3, "schedule": "cosine"},
+            optimizers={"D": {"lr": 0.02, "clip": 2e-3, "warmup": 4, "schedule": "constant"}},
+        )
+        before = self.read_checkpoint(sweep, 2, "weights")
+        after = self.read_checkpoint(sweep, 3, "weights")
+        moments = self.read_checkpoint(sweep, 3, "optimizer")
+        for network, rate, limit in [("G", 0.1 * 0.25, 1e-3), ("D", 0.02 * 0.75, 2e-3)]:
+            names = [name for name in after if name.startswith(self.prefixes[network])]
+            gradients = {name: moments[f"{name}.exp_avg"] for name in names if f"{name}.exp_avg" in moments}
+            norm = torch.cat([gradient.flatten() for gradient in gradients.values()]).norm()
+            self.assertAlmostEqual(1, norm.item() / limit, places=3)
+            for name, gradient in gradients.items():
+                expected = before[name] * (1 - rate * 0.5) - rate * gradient.sign()
+                is_large = gradient.abs() > 1e-14
+                torch.testing.assert_close(after[name][is_large], expected[is_large])
+
+    def test_the_size_of_the_batch_can_be_searched(self):
+        sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
+        self.assertNotEqual(sweep[0].weights_sha256, sweep[1].weights_sha256)
+
+
+class BuiltIn(Features, unittest.TestCase):
+    source = FOLDER
+    own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    prefixes = {"G": "generator.", "D": "discriminator."}
+
+
+class StepWithFolder(Features, unittest.TestCase):
+    source = FOLDER
+    own_settings = {"step": Gan, "model": {"image_size": SIZE, "channels": 1}}
+
+    def test_a_schedule_of_the_step_itself_cannot_continue(self):
+        first = self.train(seed=5, steps=2, arguments={"schedule": "linear"})
+        status = self.get_status(self.train(seed=5, steps=3, arguments={"schedule": "linear"}))
+        self.assertNotIn("reused", status)
+        self.assertRegex(status["remark"], f"schedule.*start_from: {first.id}/0")
+
+
+class StepWithDataset(Features, unittest.TestCase):
+    source = divco.Data(*(TensorDataset(images[:, None] / 127.5 - 1, labels) for images, labels in SPLITS.values()))
+    own_settings = {"step": Gan}
+
+    def test_a_step_that_computes_other_values_does_not_continue(self):
+        first = self.train(seed=6, steps=2)
+        pathlib.Path("changed").touch()
+        self.addCleanup(os.remove, "changed")
+        second = self.train(seed=6, steps=2, resources={"loaders": 2})
+        status = self.get_status(second)
+        self.assertNotIn("reused", status)
+        self.assertRegex(status["remark"], "from the beginning.*update g")
+        self.assertNotEqual(first[0].weights_sha256, second[0].weights_sha256)
+        self.assertNotEqual(first[0].value, second[0].value)
+
+        # The newer result replaces the older one.
+        third = self.train(seed=6, steps=2, resources={"loaders": 0})
+        self.assertEqual(f"{second.id}/0", self.get_status(third)["reused"]["trial_id"])
+        self.assertEqual(second[0].value, third[0].value)
+
+
+if __name__ == "__main__":
+    unittest.main()
