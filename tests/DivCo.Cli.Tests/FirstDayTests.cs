@@ -74,7 +74,7 @@ public sealed class FirstDayTests : IDisposable
         var searched = text.Replace("# parameters:", "parameters:").Replace("#   ", "  ").Replace("# limits", "limits");
         var search = SweepFile.Parse("f", searched).Spec;
         HashSet<string> expected =
-            search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizer.lr"];
+            search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizers.G.lr"];
         Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         foreach (var written in (string[])[text, searched])
         {

@@ -8,7 +8,7 @@ public sealed record OptimizerConfig
 {
     [Setting(
         "optimizer.lr",
-        "Learning rate of all networks.",
+        "Learning rate of Adam, for all networks.",
         Above = 0,
         Max = 1,
         DefaultFrom = nameof(RateDefault),
